@@ -35,6 +35,7 @@ use axum::{
     routing::{get, post, put},
 };
 use parking_lot::Mutex;
+use proxy_config::{Config, Extensions};
 use tokio::{
     net::TcpListener,
     sync::{Semaphore, mpsc},
@@ -51,7 +52,6 @@ use self::{
 };
 pub use crate::readiness::Readiness;
 use crate::{
-    config::{Config, Extensions},
     findings::{self, CertificateRow},
     haproxy::HaproxyHandle,
     liveness::TASKS,

@@ -22,6 +22,7 @@ use std::{
 };
 
 use anyhow::Context;
+use proxy_config::{Advertise, Config, Extensions};
 
 use self::{
     bind::{Base, Bound},
@@ -32,7 +33,6 @@ use self::{
     start::{Components, Serving},
 };
 use crate::{
-    config::{Advertise, Config, Extensions},
     liveness::TASKS,
     log::{self, LogHandle},
     request::workers,

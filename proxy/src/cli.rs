@@ -17,12 +17,9 @@ use clap::{Args, CommandFactory, Parser, Subcommand};
 use self::ctl::{Connection, Ctl};
 #[doc(hidden)]
 pub use crate::app::Start;
-use crate::{
-    app,
-    config::{Advertise, Checked, Config, ConfigErrors, Extensions, Loaded, Login, report_warnings},
-    log::StderrWriter,
-    snapshot, upgrade,
-};
+use proxy_config::{Advertise, Checked, Config, ConfigErrors, Extensions, Loaded, Login, report_warnings};
+
+use crate::{app, log::StderrWriter, snapshot, upgrade};
 
 /// `EX_USAGE` of sysexits.h: the command line or the configuration is invalid, so a restart will not help.
 pub const EXIT_USAGE: u8 = 64;

@@ -2,7 +2,6 @@
 //!
 //! The items are defined in the internal crate `proxy-config`. Only those listed here are public.
 
-pub(crate) use proxy_config::*;
 pub use proxy_config::{
     AccessLog, Acme, AcmeChallenge, Admin, Advertise, At, Backend, BridgeSource, CertificateFiles, Cluster, Config,
     ConfigErrors, DnsRecord, DnsSource, ExternalAccount, Finding, FixedResponse, Forwarding, Front, Haproxy,

@@ -6,6 +6,7 @@ use std::{
     time::Duration,
 };
 
+use proxy_config::{DnsRecord, DnsSource};
 use router_core::{
     pin::DeciderId,
     registry::{RegistrySettings, ShardInput},
@@ -17,13 +18,7 @@ use router_core::{
 use tokio::net::{TcpListener, TcpStream};
 
 use crate::{
-    clock::Clock,
-    config::{DnsRecord, DnsSource},
-    events::Events,
-    metrics::Metrics,
-    moves::Moves,
-    routing::Routing,
-    shards::updates::ShardUpdates,
+    clock::Clock, events::Events, metrics::Metrics, moves::Moves, routing::Routing, shards::updates::ShardUpdates,
 };
 
 pub(crate) const NOW: Timestamp = Timestamp(1_800_000_000_000);

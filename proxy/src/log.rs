@@ -13,6 +13,7 @@ use std::{
     time::Duration,
 };
 
+use proxy_config::{Log, LogFormat};
 use tracing_appender::non_blocking::{ErrorCounter, NonBlocking, NonBlockingBuilder, WorkerGuard};
 use tracing_subscriber::{
     EnvFilter, Layer, Registry,
@@ -23,10 +24,7 @@ use tracing_subscriber::{
 
 use self::quiet::NoiseFilter;
 pub(crate) use self::{journal::StderrWriter, throttle::LogThrottle};
-use crate::{
-    config::{Log, LogFormat},
-    liveness::TASKS,
-};
+use crate::liveness::TASKS;
 
 /// Maximum number of queued lines. Further lines are dropped and counted.
 const MAX_QUEUED_LINES: usize = 16_384;

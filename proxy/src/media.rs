@@ -11,6 +11,7 @@ mod state;
 
 use std::{io, net::UdpSocket, sync::Arc, time::Duration};
 
+use proxy_config::Media;
 use router_core::media::Flows;
 use tokio::{
     sync::watch,
@@ -25,8 +26,7 @@ use self::{
     state::StateFile,
 };
 use crate::{
-    clock::Clock, config::Media, liveness::TASKS, metrics::Metrics, readiness::Readiness,
-    shards::discovery::DiscoveryEvents,
+    clock::Clock, liveness::TASKS, metrics::Metrics, readiness::Readiness, shards::discovery::DiscoveryEvents,
 };
 
 const SWEEP_INTERVAL: Duration = Duration::from_millis(250);

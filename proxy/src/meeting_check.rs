@@ -28,6 +28,7 @@ use std::{
 
 use arc_swap::{ArcSwap, ArcSwapOption};
 use parking_lot::Mutex;
+use proxy_config::{Config, Extensions, Jitsi};
 use router_core::{shard::ShardName, shard_set::Fitness};
 use tokio::{
     sync::{Notify, watch},
@@ -48,10 +49,7 @@ pub(crate) use self::{
     survey::{Survey, SurveyError},
 };
 use self::{audit::Verification, carried::CarriedCheck, observation::Observation};
-use crate::{
-    config::{Config, Extensions, Jitsi},
-    routing::Routing,
-};
+use crate::routing::Routing;
 
 /// The state of the meeting check for all shards.
 #[derive(Default)]

@@ -25,6 +25,7 @@ use arc_swap::{ArcSwap, ArcSwapOption};
 use common::metrics as reg;
 use parking_lot::Mutex;
 use prometheus::{Encoder, Histogram, IntCounter, IntCounterVec, IntGauge, IntGaugeVec, Registry, TextEncoder};
+use proxy_config::HaproxyNames;
 use router_core::{
     registry::{ByKind, ProbeKind},
     router::{Decision, Outcome, Router},
@@ -33,14 +34,13 @@ use router_core::{
     time::Timestamp,
 };
 
-pub(crate) use self::shard::CheckFailure;
 pub(crate) use self::{
     budgets::Budget,
     guard::GaugeGuard,
     joining::JoinRecorder,
     labels::{JoinOutcome, label},
     relays::{RelayCounters, RelayDirection, RelayEnd, RelayStatus},
-    shard::RecentStatus,
+    shard::{CheckFailure, RecentStatus},
 };
 use self::{
     budgets::BudgetMetrics, missed::MissedPreferences, relays::RelayMetrics, routes::RouteMetrics, runtime::Runtimes,
@@ -53,7 +53,7 @@ pub use self::{
     },
     shard::{Counters, ShardMetrics},
 };
-use crate::{clock::Clock, config::HaproxyNames, joining::Step, liveness::TASKS, log};
+use crate::{clock::Clock, joining::Step, liveness::TASKS, log};
 
 /// Histogram buckets for routing decisions, from 250 ns (a quarter of the latency budget for routing a known room) to
 /// 100 ms (a slow claim round trip).

@@ -14,6 +14,7 @@ use std::sync::{Arc, OnceLock};
 
 use arc_swap::ArcSwapOption;
 use http::{HeaderName, HeaderValue};
+use proxy_config::Front;
 use router_core::{
     placement,
     preference::{Preference, Releases},
@@ -30,7 +31,6 @@ use self::{
 };
 use crate::{
     clock::Clock,
-    config::Front,
     events::Events,
     metrics::Metrics,
     moves::Moves,

@@ -27,6 +27,7 @@ use std::{
 
 use arc_swap::ArcSwapOption;
 use parking_lot::Mutex;
+use proxy_config::{Config, Extensions};
 use router_core::{
     room::RoomKey,
     router::Route,
@@ -52,7 +53,6 @@ use self::{
     store::Store,
 };
 use crate::{
-    config::{Config, Extensions},
     events::{Category, Severity},
     log::LogThrottle,
     routing::Routing,

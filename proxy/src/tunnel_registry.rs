@@ -17,6 +17,7 @@ use std::{
 
 use dashmap::{DashMap, Entry};
 use parking_lot::Mutex;
+use proxy_config::defaults;
 use rand::seq::SliceRandom;
 use router_core::{
     room::{RoomKey, RoomName},
@@ -24,7 +25,6 @@ use router_core::{
 };
 
 use self::{arrivals::Arrivals, older::OlderTunnels, survey::Survey};
-use crate::config::defaults;
 
 /// Idle timeout of a half-closed tunnel. It corresponds to HAProxy's `timeout client-fin`, which 8x8's Jitsi deployment
 /// sets to 50 s.

@@ -8,16 +8,16 @@ use aws_lc_rs::{
 use base64::{Engine as _, engine::general_purpose::URL_SAFE_NO_PAD};
 use http::{Request, header};
 use instant_acme::{Account, BodyWrapper, BytesResponse, Error, HttpClient, Key};
+use proxy_config::{
+    ExternalAccount,
+    account_key::{AccountKey, read_hmac_key},
+};
 use serde_json::{Value, json};
 
 use super::{
     http::{Directory, Https, json},
     settings::Settings,
     store::file_io,
-};
-use crate::config::{
-    ExternalAccount,
-    account_key::{AccountKey, read_hmac_key},
 };
 
 /// Finds or registers the account for `key`. Registering accepts the authority's terms of service.

@@ -3,11 +3,11 @@
 use std::{ops::Range, sync::Arc, time::Duration};
 
 use instant_acme::CertificateIdentifier;
+use proxy_config::certificate::{Certificate, CertificateError};
 use rustls::pki_types::{CertificateDer, PrivateKeyDer, UnixTime, pem::PemObject};
 use serde::{Deserialize, Serialize};
 
 use super::schedule::{self, Subject};
-use crate::config::certificate::{Certificate, CertificateError};
 
 /// Seconds by which the authority's clock may be ahead of ours.
 const MAX_CLOCK_SKEW: i64 = 300;

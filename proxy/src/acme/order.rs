@@ -7,6 +7,7 @@ use instant_acme::{
     AuthorizationState, AuthorizationStatus, ChallengeStatus, ChallengeType, Error, Identifier, NewOrder, OrderStatus,
     Problem,
 };
+use proxy_config::{AcmeChallenge, account_key::AccountKey};
 use tokio::time::{Instant, sleep, timeout};
 
 use super::{
@@ -19,7 +20,6 @@ use super::{
 };
 use crate::{
     clock::Clock,
-    config::{AcmeChallenge, account_key::AccountKey},
     replicas::{
         ClusterHandle,
         challenges::{Challenge, Challenges},

@@ -4,11 +4,11 @@ use std::{collections::HashMap, sync::Arc};
 
 use common::metrics as reg;
 use prometheus::{IntGauge, Registry};
+use proxy_config::account_key::AccountKey;
 
 use super::{domain::Domain, issued::Issued, schedule::History, store};
 use crate::{
     clock::Clock,
-    config::account_key::AccountKey,
     events::{Category, Severity},
     metrics::{Counters, Success},
     replicas::{ClusterHandle, challenges::Challenges},

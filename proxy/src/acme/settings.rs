@@ -2,8 +2,9 @@
 
 use std::path::PathBuf;
 
+use proxy_config::{AcmeChallenge, Config, ExternalAccount};
+
 use super::schedule::Subject;
-use crate::config::{AcmeChallenge, Config, ExternalAccount};
 
 /// `tls.acme` with its defaults applied.
 #[derive(Clone, Debug)]

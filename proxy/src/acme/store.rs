@@ -7,16 +7,13 @@ use std::{
     path::{Path, PathBuf},
 };
 
-use super::{domain::Domain, issued::Issued, schedule::History, settings::Settings};
-use crate::{
-    clock::Clock,
-    config::{
-        account_key::AccountKey,
-        certificate::{self, CertificateError},
-    },
-    liveness::TASKS,
-    snapshot,
+use proxy_config::{
+    account_key::AccountKey,
+    certificate::{self, CertificateError},
 };
+
+use super::{domain::Domain, issued::Issued, schedule::History, settings::Settings};
+use crate::{clock::Clock, liveness::TASKS, snapshot};
 
 /// The certificate and its key are stored twice, so that one damaged file does not lose them.
 const CERTIFICATE_FILES: [&str; 2] = ["certificate.pem", "certificate.backup.pem"];
@@ -278,7 +275,7 @@ mod tests {
         let (subject, path) = (subject(), state.join(ACCOUNT_KEY_FILE));
         let settings = Settings {
             subjects: vec![subject],
-            challenge: crate::config::AcmeChallenge::Http01,
+            challenge: proxy_config::AcmeChallenge::Http01,
             external_account: None,
             email: None,
             ca: None,

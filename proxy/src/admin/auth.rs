@@ -18,12 +18,12 @@ use axum::{
     middleware::Next,
     response::Response,
 };
+use proxy_config::{Admin, secret};
 
 use super::{
     AdminState,
     api::{ApiError, reload},
 };
-use crate::config::{Admin, secret};
 
 /// A bearer token, stored as a hash so that comparison takes constant time for any input.
 #[derive(Clone)]

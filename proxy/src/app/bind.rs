@@ -3,6 +3,7 @@
 use std::{io, net::SocketAddr, sync::Arc, time::Duration};
 
 use anyhow::Context;
+use proxy_config::{Config, secret};
 use router_core::{
     pin::DeciderId,
     replica::ReplicaId,
@@ -15,7 +16,6 @@ use super::Start;
 use crate::{
     acme,
     clock::Clock,
-    config::{Config, secret},
     events::Events,
     media::MediaPort,
     metrics::Metrics,

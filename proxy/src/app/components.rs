@@ -3,12 +3,12 @@
 use std::sync::{Arc, OnceLock};
 
 use anyhow::Context;
+use proxy_config::{Config, Extensions, secret, shard_tls::ClientTls};
 use tokio::{sync::mpsc, time::Instant};
 
 use super::{bind::Base, haproxy, housekeeping};
 use crate::{
     admin::{AdminParts, AdminState},
-    config::{Config, Extensions, secret, shard_tls::ClientTls},
     findings::CertificateRow,
     liveness::TASKS,
     meeting_check::{Checker, MeetingCheck},

@@ -2,12 +2,12 @@
 
 use std::sync::Arc;
 
+use proxy_config::Config;
 use router_core::pin::DeciderId;
 use tokio::net::TcpListener;
 
 use crate::{
     admin::AdminState,
-    config::Config,
     haproxy::{self, HaproxyParts, INITIAL_RESYNC_TIMEOUT, metrics::PeeringMetrics},
     routing::Routing,
 };

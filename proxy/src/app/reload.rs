@@ -4,10 +4,11 @@ mod renames;
 
 use std::{collections::BTreeSet, path::PathBuf, sync::Arc, time::Duration};
 
+use proxy_config::{Checked, Config, Extensions, secret, shard_tls::ClientTls};
+
 use crate::{
     acme::{self, Acme},
     admin::{AdminState, RefusedReload},
-    config::{Checked, Config, Extensions, secret, shard_tls::ClientTls},
     events::{Category, Severity},
     liveness::TASKS,
     log::LogHandle,

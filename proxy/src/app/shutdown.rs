@@ -4,6 +4,7 @@
 use std::{sync::Arc, time::Duration};
 
 use anyhow::Context;
+use proxy_config::Shutdown;
 use tokio::{
     signal::unix::{Signal, SignalKind, signal},
     sync::watch,
@@ -11,7 +12,6 @@ use tokio::{
 };
 
 use crate::{
-    config::Shutdown,
     media::MediaRouter,
     request::{ProxyState, limits::Connections},
     upgrade::sockets::Sockets,

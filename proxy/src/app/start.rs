@@ -5,6 +5,7 @@ use std::{path::Path, sync::Arc, time::Duration};
 use anyhow::Context;
 use arc_swap::ArcSwap;
 use pingora::{proxy::http_proxy, server::configuration::ServerConf};
+use proxy_config::{Config, Extensions};
 use router_core::{cluster::Node, pin::DeciderId};
 use tokio::{
     net::TcpListener,
@@ -23,7 +24,6 @@ use super::{
 use crate::{
     acme::{Acme, AcmeMetrics},
     admin::ReloadRequest,
-    config::{Config, Extensions},
     events::{Category, Severity},
     haproxy::metrics::PeeringMetrics,
     liveness::TASKS,

@@ -14,13 +14,14 @@ use std::{
     process::ExitCode,
 };
 
+use proxy_config::{Checked, ConfigErrors, Finding, report_warnings};
+
 pub(super) use self::args::Init;
 use self::{
     files::{Host, NewFiles},
     inquiry::Site,
 };
 use super::{EXIT_UNAVAILABLE, EXIT_USAGE};
-use crate::config::{Checked, ConfigErrors, Finding, report_warnings};
 
 /// `EX_CANTCREAT` of sysexits.h.
 const EXIT_CANNOT_CREATE: u8 = 73;

@@ -7,12 +7,12 @@ use std::{
     time::Duration,
 };
 
+use proxy_config::{Config, Extensions, Jitsi, Route, RouteAction};
 use router_core::{shard::ShardState, shard_set::Shard};
 use serde::Serialize;
 
 use super::incidents::{Condition, DETECTION_DELAY, Losses};
 use crate::{
-    config::{Config, Extensions, Jitsi, Route, RouteAction},
     joining::{Failing, Failure, Subject},
     meeting_check::{Assessment, Audit, RejoinPolicy},
     metrics::{CheckFailure, FrontRefusal, RelayStatus},

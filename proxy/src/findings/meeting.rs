@@ -2,6 +2,8 @@
 
 use std::time::Duration;
 
+use proxy_config::{Jitsi, Login};
+
 use super::{
     Finding, Settings,
     Severity::{Critical, Info, Warning},
@@ -9,7 +11,6 @@ use super::{
     gaps::{self, Gap},
 };
 use crate::{
-    config::{Jitsi, Login},
     meeting_check::{Assessment, Fault, Obstacle, SiteConfig},
     shard_module::Health,
 };

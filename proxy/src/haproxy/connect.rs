@@ -1,6 +1,5 @@
 //! Establishes connections with HAProxy: accepts inbound ones, and dials peers that have a configured address.
 
-use crate::local_error;
 use std::{
     collections::BTreeSet,
     io,
@@ -13,6 +12,7 @@ use std::{
 };
 
 use bytes::{Buf, BytesMut};
+use proxy_config::{Haproxy, HaproxyPeer, Peer};
 use rand::RngExt;
 use tokio::{
     io::{AsyncReadExt, AsyncWriteExt},
@@ -27,11 +27,7 @@ use super::{
     session::{Session, SharedDefinition},
 };
 use crate::{
-    config::{Haproxy, HaproxyPeer, Peer},
-    haproxy::metrics::PeeringMetrics,
-    log::LogThrottle,
-    metrics::HaproxyRefusal,
-    shards::discovery::Hosts,
+    haproxy::metrics::PeeringMetrics, local_error, log::LogThrottle, metrics::HaproxyRefusal, shards::discovery::Hosts,
 };
 
 /// Timeout for a handshake, from connecting to receiving the status line.

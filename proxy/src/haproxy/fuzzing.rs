@@ -1,11 +1,12 @@
 //! Fuzz targets for untrusted input on the HAProxy peers port.
 
+use proxy_config::HaproxyKey;
+
 use super::{
     hello::{Hello, Status},
     session::{Event, Session, SharedDefinition},
     spelling,
 };
-use crate::config::HaproxyKey;
 
 /// Checks that a parsed hello (three lines) or status line survives a round trip.
 pub(crate) fn hello(data: &[u8]) {

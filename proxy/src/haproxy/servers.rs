@@ -2,10 +2,10 @@
 
 use std::{collections::HashMap, net::SocketAddr, sync::Arc};
 
+use proxy_config::{HaproxyServer, HaproxyServerKey};
 use router_core::{shard::ShardName, shard_set::ShardSet};
 
 use super::session::Server;
-use crate::config::{HaproxyServer, HaproxyServerKey};
 
 /// Maximum number of servers to remember from HAProxy's entries. They are remembered so that outgoing updates can
 /// include both a server's ID and its name.

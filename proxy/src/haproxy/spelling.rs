@@ -7,9 +7,8 @@
 
 use std::fmt::Write as _;
 
+use proxy_config::HaproxyKey;
 use router_core::room::{MAX_RAW_NAME, Request, RoomName, Target, classify};
-
-use crate::config::HaproxyKey;
 
 /// Punctuation that browsers leave unencoded in a URI component (ECMA-262, `encodeURIComponent`).
 const PLAIN_IN_NAMES: &[u8] = b"-_.!~*'()";

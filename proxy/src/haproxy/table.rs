@@ -15,6 +15,7 @@ mod unlearned;
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use dashmap::DashMap;
+use proxy_config::HaproxyKey;
 use router_core::{
     pin::{DeciderId, Pin},
     room::{KeyHasher, RoomKey, RoomName},
@@ -30,7 +31,7 @@ use super::{
     session::{Server, UpdateIn},
     spelling,
 };
-use crate::{config::HaproxyKey, haproxy::table::record::RoomRecord};
+use crate::haproxy::table::record::RoomRecord;
 
 /// Period after the resolution of a conflict during which HAProxy's updates that contradict the result are ignored.
 /// Such updates may have been sent before HAProxy received the result.

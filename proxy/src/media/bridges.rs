@@ -6,6 +6,7 @@ mod polled;
 
 use std::{collections::BTreeSet, sync::Arc};
 
+use proxy_config::Media;
 use router_core::media::{BridgeName, Bridges};
 use tokio::{sync::mpsc, task::JoinSet, time::Instant};
 
@@ -14,7 +15,7 @@ use self::{
     polled::Reporter,
 };
 use super::{MediaMetrics, relay::SharedFlows};
-use crate::{config::Media, liveness::TASKS, readiness::Readiness, shards::discovery::DiscoveryEvents};
+use crate::{liveness::TASKS, readiness::Readiness, shards::discovery::DiscoveryEvents};
 
 fn source_name(field: &str, index: usize) -> Arc<str> {
     format!("media.bridges.{field}[{index}]").into()

@@ -6,6 +6,7 @@ use std::{
     sync::Arc,
 };
 
+use proxy_config::{Jitsi, Login};
 use router_core::shard_set::Fitness;
 use serde::{Deserialize, Serialize};
 
@@ -14,10 +15,7 @@ use super::{
     observation::{Access, Observation},
     obstacle::Obstacle,
 };
-use crate::{
-    config::{Jitsi, Login},
-    shard_module::{Health, ShardReport},
-};
+use crate::shard_module::{Health, ShardReport};
 
 /// Number of assessments for which an earlier fault of Jicofo or the bridges is still reported while their state is
 /// unknown, for example while nginx or Prosody restarts.

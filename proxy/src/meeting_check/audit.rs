@@ -11,13 +11,14 @@ use std::{
 };
 
 use futures_util::future::join_all;
+use proxy_config::certificate::Validity;
 use tokio::{sync::Semaphore, task::JoinSet};
 
 use self::certificates::MAX_SERVERS;
 pub(super) use self::certificates::Verification;
 pub(crate) use self::certificates::{TurnCheck, TurnResult};
 use super::client::Target;
-use crate::{clock::Clock, config::certificate::Validity, shard_module::Health};
+use crate::{clock::Clock, shard_module::Health};
 
 const INTERVAL: Duration = Duration::from_secs(300);
 /// Interval while there is something to report.

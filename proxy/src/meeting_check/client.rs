@@ -5,6 +5,7 @@ use std::{fmt, net::SocketAddr, time::Duration};
 use bytes::Bytes;
 use futures_util::{FutureExt, SinkExt, StreamExt};
 use http::{HeaderValue, Method, header};
+use proxy_config::Jitsi;
 use tokio::time::{Instant, timeout_at};
 use tokio_tungstenite::{
     WebSocketStream, client_async_with_config,
@@ -13,7 +14,6 @@ use tokio_tungstenite::{
 
 use super::fault::Fault;
 use crate::{
-    config::Jitsi,
     local_error,
     shards::{
         connect::{Connector, ShardStream},

@@ -11,6 +11,7 @@ use std::{
 use futures_util::FutureExt;
 use http::Method;
 use memchr::memmem;
+use proxy_config::{Login, defaults::BOSH_PATH};
 use router_core::{registry::MAX_SILENCE, shard::ShardName};
 use tokio::sync::Semaphore;
 
@@ -21,10 +22,7 @@ use super::{
     observation::{Access, Observation},
     site_config::SiteConfig,
 };
-use crate::{
-    config::{Login, defaults::BOSH_PATH},
-    shards::http::FEED_HEADER,
-};
+use crate::shards::http::FEED_HEADER;
 
 /// Mean interval between inspections of a healthy shard. Each inspection opens a new XMPP session, because an existing
 /// one keeps working after nginx has reloaded a faulty configuration.

@@ -2,10 +2,11 @@
 
 use std::{fmt, sync::Arc, time::Instant};
 
+use proxy_config::Login;
 use serde::{Deserialize, Serialize};
 
 use super::{Application, fault::Fault, obstacle::Obstacle, site_config::SiteConfig};
-use crate::{config::Login, shard_module::Health};
+use crate::shard_module::Health;
 
 /// A shard's login method and guest access.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]

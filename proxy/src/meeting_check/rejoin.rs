@@ -2,8 +2,9 @@
 
 use std::collections::BTreeSet;
 
+use proxy_config::{Config, Extensions};
+
 use super::{Application, observation::Observation};
-use crate::config::{Config, Extensions};
 
 /// The setting `tunnels.rejoin`, completed with the results of the meeting check.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

@@ -4,9 +4,10 @@ mod parser;
 mod settings;
 mod tokens;
 
+use proxy_config::Jitsi;
+
 use self::settings::SETTINGS;
 pub(crate) use self::settings::SiteConfig;
-use crate::config::Jitsi;
 
 impl SiteConfig {
     pub(crate) fn parse(source: &str) -> Self {

@@ -3,6 +3,7 @@
 use std::{net::SocketAddr, time::Instant};
 
 use http::Method;
+use proxy_config::Jitsi;
 
 use super::{
     Application, Fault, Obstacle, SiteConfig,
@@ -10,7 +11,7 @@ use super::{
     inspector::Inspector,
     observation::{Access, Observation},
 };
-use crate::{config::Jitsi, shards::connect::Connector};
+use crate::shards::connect::Connector;
 
 /// What a shard has revealed about itself.
 #[derive(Clone, Debug)]

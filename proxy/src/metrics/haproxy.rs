@@ -12,9 +12,9 @@ mod tests;
 use std::fmt::Write as _;
 
 use prometheus::proto::MetricFamily;
+use proxy_config::HaproxyNames;
 
 use self::gathered::Gathered;
-use crate::config::HaproxyNames;
 
 /// Response classes: the values of the `code` label.
 const CODES: [&str; 6] = ["1xx", "2xx", "3xx", "4xx", "5xx", "other"];

@@ -6,10 +6,11 @@ use std::{collections::HashMap, sync::Arc, time::Instant};
 use common::metrics as reg;
 use parking_lot::Mutex;
 use prometheus::{IntCounterVec, IntGauge, IntGaugeVec, Registry};
+use proxy_config::Config;
 use serde::Serialize;
 
 use super::{Counters, Label, label};
-use crate::{config::Config, log::throttle::LogThrottle};
+use crate::log::throttle::LogThrottle;
 
 label! {
     /// Result of connecting to the server of a relayed connection.

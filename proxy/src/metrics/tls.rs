@@ -2,10 +2,10 @@
 
 use common::metrics as reg;
 use prometheus::{GaugeVec, IntCounter, IntGauge, Registry};
+use proxy_config::certificate::Validity;
 use router_core::shard::ShardName;
 
 use super::{Counters, Handshake, Success};
-use crate::config::certificate::Validity;
 
 /// Metrics for TLS termination and HTTP/2.
 pub(crate) struct TlsMetrics {

@@ -9,13 +9,13 @@ use std::{
     time::{Duration, Instant},
 };
 
+use proxy_config::AccessLog;
 use router_core::{
     room::{self, Request, RoomKey, RoomName, Target},
     shard::ShardId,
 };
 
 use crate::{
-    config::AccessLog,
     log::access::{self, Line, TARGET},
     request::{
         ProxyState,

@@ -18,6 +18,7 @@ use std::{
 use arc_swap::ArcSwapOption;
 use http::{HeaderName, HeaderValue};
 use ipnet::IpNet;
+use proxy_config::Config;
 
 use self::{
     lists::List,
@@ -33,7 +34,7 @@ use super::{
     },
     info::RequestInfo,
 };
-use crate::{config::Config, readiness::Readiness, routing::service::Service};
+use crate::{readiness::Readiness, routing::service::Service};
 
 /// Paths that load balancers poll every few seconds over plain HTTP.
 pub(crate) const HEALTH_CHECK_PATHS: [&[u8]; 2] = [b"/about/health", b"/_health"];

@@ -6,6 +6,7 @@ use std::{net::IpAddr, sync::Arc, time::Duration};
 
 use http::{HeaderName, HeaderValue};
 use ipnet::IpNet;
+use proxy_config::{AccessLog, Config, Extensions, Front, Jitsi, RouteAction, Tunnels, Upstream};
 use router_core::{
     bans::Bans,
     preference::Rules,
@@ -19,7 +20,6 @@ use super::{
     routes::{Reply, Routes, lists::List},
 };
 use crate::{
-    config::{AccessLog, Config, Extensions, Front, Jitsi, RouteAction, Tunnels, Upstream},
     routing::{RequestTarget, Routed},
     socket_options::LOST_PEER_TIMEOUT,
 };

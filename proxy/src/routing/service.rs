@@ -11,12 +11,10 @@ use std::{
 
 use http::{HeaderName, HeaderValue};
 use parking_lot::Mutex;
+use proxy_config::{Backend, Forwarding, MAX_SHARD_ADDRESSES, Peer, shard_tls::ClientTls};
 use tokio::{net::lookup_host, sync::watch, time::timeout};
 
-use crate::{
-    config::{Backend, Forwarding, MAX_SHARD_ADDRESSES, Peer, shard_tls::ClientTls},
-    shards::connect::Connector,
-};
+use crate::shards::connect::Connector;
 
 /// Time for which an unreachable address is tried only after all others.
 const FAILURE_MEMORY: Duration = Duration::from_secs(10);

@@ -12,13 +12,13 @@
 
 use std::sync::Arc;
 
+use proxy_config::Jitsi;
 use router_core::{
     room::{RoomKey, RoomName},
     shard::ShardName,
 };
 
 use super::Routing;
-use crate::config::Jitsi;
 
 /// Maximum number of underscores for which every combination with dots is tried.
 const MAX_UNDERSCORES: usize = 4;

@@ -1,5 +1,7 @@
+use proxy_config::Jitsi;
+
 use super::*;
-use crate::{config::Jitsi, fixtures};
+use crate::fixtures;
 
 /// During a hand-over, the new process may already have the table and place the room on another shard.
 #[tokio::test(start_paused = true)]

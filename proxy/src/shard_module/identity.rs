@@ -40,12 +40,12 @@ impl Modules {
 mod tests {
     use std::sync::Arc;
 
+    use proxy_config::Jitsi;
     use router_core::room::RoomKey;
     use serde_json::json;
 
     use super::*;
     use crate::{
-        config::Jitsi,
         fixtures::{self, name},
         routing::Routing,
         shard_module::protocol::Answer,

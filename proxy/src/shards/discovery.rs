@@ -21,6 +21,10 @@ use std::{
     time::Duration,
 };
 
+pub(crate) use dns::{Hosts, Resolved, Targets};
+pub use error::DiscoveryError;
+pub(crate) use problems::ProblemLog;
+use proxy_config::{DnsRecord, DnsSource, KubernetesSource, Shards, SourceKind};
 use router_core::{
     registry::ShardInput,
     shard::{ShardName, ShardSpec},
@@ -31,14 +35,7 @@ use tokio::{
     task::JoinHandle,
 };
 
-use crate::{
-    config::{DnsRecord, DnsSource, KubernetesSource, Shards, SourceKind},
-    liveness::TASKS,
-};
-
-pub(crate) use dns::{Hosts, Resolved, Targets};
-pub use error::DiscoveryError;
-pub(crate) use problems::ProblemLog;
+use crate::liveness::TASKS;
 
 /// Minimum time for which the shards of a source are kept after a reload removes it, so that new sources can take them
 /// over.

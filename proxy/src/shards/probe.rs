@@ -14,10 +14,6 @@ mod pace;
 mod passive_check;
 mod runner;
 
-use self::{
-    check::{Check, Success},
-    runner::Runner,
-};
 use std::{
     collections::{BTreeMap, BTreeSet},
     fmt,
@@ -26,25 +22,29 @@ use std::{
     time::Duration,
 };
 
-use router_core::registry::{ProbeFailure, ProbeKind, ShardInput, Sign};
-use router_core::shard::ShardId;
-use router_core::shard::ShardName;
-use router_core::shard_set::ShardSet;
+use diagnosis::{Observation, Symptom};
+pub(crate) use error::ProbeError;
+use pace::{FAST_INTERVAL_FRACTION, Pace};
+pub(crate) use passive_check::FailureReports;
+use proxy_config::{ProbePorts, Probes};
+use router_core::{
+    registry::{ProbeFailure, ProbeKind, ShardInput, Sign},
+    shard::{ShardId, ShardName},
+    shard_set::ShardSet,
+};
 use tokio::{
     sync::{mpsc, watch},
     task::{AbortHandle, JoinHandle, JoinSet},
     time::{Instant, timeout_at},
 };
 
-use super::{activity::Activity, connect::Connector};
-use crate::config::{ProbePorts, Probes};
-use crate::liveness::TASKS;
-
 pub(crate) use self::runner::MAX_TIMER_DELAY;
-use diagnosis::{Observation, Symptom};
-pub(crate) use error::ProbeError;
-use pace::{FAST_INTERVAL_FRACTION, Pace};
-pub(crate) use passive_check::FailureReports;
+use self::{
+    check::{Check, Success},
+    runner::Runner,
+};
+use super::{activity::Activity, connect::Connector};
+use crate::liveness::TASKS;
 
 /// The first check runs at a random time within this fraction of the interval, so that checks start soon but not all at
 /// once.

@@ -7,6 +7,7 @@ use std::{
 };
 
 use parking_lot::Mutex;
+use proxy_config::{Probes, SourceKind};
 use router_core::{
     registry::{ProbeKind, RegistrySettings, ShardEvent, ShardInput, ShardOverride},
     replica::ReplicaId,
@@ -23,7 +24,6 @@ use tokio::{
 use crate::{
     carry::Carry,
     clock::Clock,
-    config::{Probes, SourceKind},
     events::Events,
     metrics::Metrics,
     readiness::Readiness,

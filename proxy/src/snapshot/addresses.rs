@@ -3,10 +3,10 @@
 
 use std::{collections::BTreeMap, fs, io, net::SocketAddr, path::Path};
 
+use proxy_config::SourceKind;
 use router_core::{shard::ShardName, shard_set::ShardSet};
 
 use super::file;
-use crate::config::SourceKind;
 
 const SUFFIX: &str = "shards";
 

@@ -1,6 +1,7 @@
 use std::{fs, os::unix::fs::PermissionsExt, time::Duration};
 
 use proptest::prelude::*;
+use proxy_config::{Config, secret};
 use router_core::{
     pin::{DeciderId, Pin},
     registry::{ShardInput, ShardOverride},
@@ -15,7 +16,6 @@ use testkit::repository::{read, released};
 
 use super::*;
 use crate::{
-    config::{Config, secret},
     events::Events,
     fixtures::{self, NOW, name},
     metrics::Success,

@@ -2,6 +2,7 @@
 
 use std::io;
 
+use proxy_config::Probes;
 use router_core::{
     registry::{ProbeKind, ShardInput},
     shard::ShardName,
@@ -10,7 +11,6 @@ use tokio::net::UnixStream;
 
 use super::wire::{self, Message};
 use crate::{
-    config::Probes,
     routing::Routing,
     shard_module::{Modules, TransferredRecord},
 };

@@ -3,6 +3,7 @@
 use std::{io, net::SocketAddr, path::Path, sync::Arc, time::Duration};
 
 use anyhow::Context;
+use proxy_config::{Probes, Upgrade};
 use router_core::{
     registry::ShardInput,
     router::Router,
@@ -16,7 +17,6 @@ use crate::{
     admin::AdminState,
     carry::Owner,
     clock::Clock,
-    config::{Probes, Upgrade},
     request::ProxyState,
     routing::Routing,
     snapshot::addresses,

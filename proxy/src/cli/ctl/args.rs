@@ -3,10 +3,10 @@
 use std::{num::NonZeroU32, path::PathBuf, time::Duration};
 
 use clap::{Args, Subcommand};
+use proxy_config::units::parse_duration;
 use router_core::agent_check::MAX_WEIGHT;
 
 use super::Connection;
-use crate::config::units::parse_duration;
 
 /// Connection options and the subcommand to run.
 #[derive(Args, Debug)]

@@ -9,9 +9,9 @@ use std::{
 };
 
 use clap::Args;
+use proxy_config::{Admin, address::parse_listen, defaults::ADMIN_ADDRESS, secret};
 
 use super::client::{CtlError, Target};
-use crate::config::{Admin, address::parse_listen, defaults::ADMIN_ADDRESS, secret};
 
 /// Timeout for testing whether a port of this machine belongs to a proxy.
 const PROBE_TIMEOUT: Duration = Duration::from_secs(1);

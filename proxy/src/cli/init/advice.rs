@@ -2,13 +2,15 @@
 
 use std::path::{Path, PathBuf};
 
+use proxy_config::defaults;
+
 use super::{
     Plan,
     files::{Host, Key, Written},
     inquiry::Shard,
     template::{self, PLAIN_PORT},
 };
-use crate::{cli::DEFAULT_CONFIG, config::defaults, meeting_check::Application};
+use crate::{cli::DEFAULT_CONFIG, meeting_check::Application};
 
 pub(super) fn render(plan: &Plan<'_>, written: &Written) -> String {
     // In Docker, this process sees the container's address, which the shards' commands must not name.

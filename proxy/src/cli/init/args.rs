@@ -7,9 +7,8 @@ use std::{
 
 use clap::Args;
 use ipnet::IpNet;
+use proxy_config::Peer;
 use router_core::shard::ShardName;
-
-use crate::config::Peer;
 
 #[derive(Args, Debug)]
 pub(in crate::cli) struct Init {

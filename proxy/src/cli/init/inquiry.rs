@@ -9,10 +9,10 @@ use std::{
 
 use common::net::is_private;
 use futures_util::future::join_all;
+use proxy_config::{Checked, Jitsi, shard_tls::ClientTls};
 
 use super::{Init, InitError, args::ShardArgument, local, template};
 use crate::{
-    config::{Checked, Jitsi, shard_tls::ClientTls},
     meeting_check::{Access, Survey, SurveyError},
     shards::connect::Connector,
 };

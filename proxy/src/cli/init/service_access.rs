@@ -5,8 +5,9 @@ use std::{
     process::{Command, Stdio},
 };
 
+use proxy_config::Checked;
+
 use super::{Init, InitError, files::SERVICE_ACCOUNT};
-use crate::config::Checked;
 
 /// The directories that the unit's `ProtectHome` and `PrivateTmp` hide.
 const HIDDEN_DIRECTORIES: [&str; 5] = ["/home", "/root", "/run/user", "/tmp", "/var/tmp"];

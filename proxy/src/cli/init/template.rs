@@ -3,13 +3,13 @@
 use std::net::SocketAddr;
 
 use ipnet::IpNet;
+use proxy_config::{Login, defaults};
 
 use super::{
     Init, Plan,
     files::{Host, Key},
     local::Ports,
 };
-use crate::config::{Login, defaults};
 
 /// The port for plain HTTP, which needs no privileges.
 pub(super) const PLAIN_PORT: u16 = 8080;

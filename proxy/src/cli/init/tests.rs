@@ -1,6 +1,7 @@
 use std::{fs, os::unix::fs::PermissionsExt, path::Path};
 
 use clap::Parser;
+use proxy_config::{Login, check_without_files};
 
 use super::{
     args::{ShardArgument, SiteName},
@@ -8,10 +9,7 @@ use super::{
     inquiry::{Attempt, Inquiry, TLS_PORTS, conclude},
     *,
 };
-use crate::{
-    config::{Login, check_without_files},
-    meeting_check::{Access, Application, Survey, SurveyError},
-};
+use crate::meeting_check::{Access, Application, Survey, SurveyError};
 
 #[derive(Parser)]
 struct Command {

@@ -1,15 +1,13 @@
 //! Tests of how updates from HAProxy affect the pin table.
 
+use proxy_config::HaproxyServerKey;
 use router_core::{
     registry::ShardInput,
     router::{Outcome, Route},
 };
 
 use super::*;
-use crate::{
-    config::HaproxyServerKey,
-    fixtures::{self, name},
-};
+use crate::fixtures::{self, name};
 
 const EXPIRE: Duration = Duration::from_secs(300);
 

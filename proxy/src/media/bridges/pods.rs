@@ -5,6 +5,7 @@ use std::{net::SocketAddr, sync::Arc};
 use futures_util::StreamExt;
 use k8s_openapi::api::core::v1::Pod;
 use kube::{Api, ResourceExt, runtime::reflector};
+use proxy_config::{BridgeSource, defaults};
 use router_core::media::{BridgeName, Bridges};
 use tokio::{
     sync::mpsc,
@@ -12,12 +13,9 @@ use tokio::{
 };
 
 use super::known::Candidates;
-use crate::{
-    config::{BridgeSource, defaults},
-    shards::discovery::{
-        DiscoveryError, DiscoveryEvent, DiscoveryEvents, ProblemLog,
-        kube_api::{self, WatchUpdate},
-    },
+use crate::shards::discovery::{
+    DiscoveryError, DiscoveryEvent, DiscoveryEvents, ProblemLog,
+    kube_api::{self, WatchUpdate},
 };
 
 /// Sends the complete bridge list, tagged with `number`, whenever a pod changes. While the API server is unreachable,

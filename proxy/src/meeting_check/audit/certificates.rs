@@ -7,6 +7,11 @@ use std::{
 };
 
 use futures_util::future::join_all;
+use proxy_config::{
+    ShardTls,
+    certificate::{self, Validity},
+    shard_tls::ClientTls,
+};
 use rustls::{
     RootCertStore,
     client::{WebPkiServerVerifier, danger::ServerCertVerifier, verify_server_name},
@@ -17,11 +22,6 @@ use tokio::{net::lookup_host, time::timeout};
 use tokio_rustls::TlsConnector;
 
 use crate::{
-    config::{
-        ShardTls,
-        certificate::{self, Validity},
-        shard_tls::ClientTls,
-    },
     meeting_check::client::{TIMEOUT, Target},
     shards::connect::Connector,
 };

@@ -4,11 +4,9 @@ use std::net::SocketAddr;
 
 use futures_util::future::join_all;
 use http::Method;
+use proxy_config::defaults::BOSH_PATH;
 
-use crate::{
-    config::defaults::BOSH_PATH,
-    meeting_check::client::{Target, Web},
-};
+use crate::meeting_check::client::{Target, Web};
 
 const MAX_RESPONSE_BYTES: usize = 16 * 1024;
 

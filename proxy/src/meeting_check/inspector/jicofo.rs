@@ -1,14 +1,12 @@
 //! Tests whether a shard's Jicofo responds, and whether it requires a login.
 
 use http::Method;
+use proxy_config::Login;
 
 use super::Inspector;
-use crate::{
-    config::Login,
-    meeting_check::{
-        client::{Failure, Target},
-        fault::Fault,
-    },
+use crate::meeting_check::{
+    client::{Failure, Target},
+    fault::Fault,
 };
 
 /// Number of consecutive `feature-not-implemented` responses to `LOGOUT` after which Jicofo counts as requiring no

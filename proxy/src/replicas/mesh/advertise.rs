@@ -5,12 +5,10 @@ use std::{
     time::Duration,
 };
 
+use proxy_config::{Advertise, Peer};
 use tokio::net::UdpSocket;
 
-use crate::{
-    config::{Advertise, Peer},
-    shards::discovery::Hosts,
-};
+use crate::shards::discovery::Hosts;
 
 /// Timeout for resolving a peer's name. On timeout, the next method is tried.
 const DNS_TIMEOUT: Duration = Duration::from_secs(3);

@@ -1,5 +1,6 @@
 //! Fuzz targets for input from other replicas and from unauthenticated clients.
 
+use proxy_config::mesh_key::MeshKey;
 use router_core::{
     cluster::{Node, ReplicaId},
     time::Timestamp,
@@ -11,7 +12,6 @@ use super::{
     hello::{Hello, MAX_HELLO, MAX_VERDICT, Verdict},
     noise::{Keys, ReplayCache},
 };
-use crate::config::mesh_key::MeshKey;
 
 /// Checks that the frames of a decrypted message re-encode to the same bytes and respect their lane's size limit.
 pub(crate) fn frames(data: &[u8]) {

@@ -11,6 +11,7 @@
 
 use std::time::Duration;
 
+use proxy_config::mesh_key::MeshKey;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 
 use super::{
@@ -20,7 +21,6 @@ use super::{
         self, FIRST_MESSAGE_LEN, Keys, MAGIC_LEN, PREFACE, ReplayCache, SECOND_MESSAGE_OVERHEAD, Session, TAG_LEN,
     },
 };
-use crate::config::mesh_key::MeshKey;
 
 /// The encrypted session with an authenticated peer, and the peer's hello message.
 pub(super) struct Authenticated {

@@ -18,9 +18,8 @@ use std::{
 };
 
 use parking_lot::Mutex;
+use proxy_config::mesh_key::MeshKey;
 use snow::{Builder, HandshakeState, StatelessTransportState, params::NoiseParams};
-
-use crate::config::mesh_key::MeshKey;
 
 /// First bytes of every connection: four magic bytes and the handshake version. The handshake authenticates them.
 ///

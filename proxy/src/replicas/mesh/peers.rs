@@ -9,10 +9,11 @@ use std::{
 
 use common::backoff::Backoff;
 use futures_util::future::join_all;
+use proxy_config::Peer;
 use tokio::{sync::watch, time::Instant};
 
 use super::{MeshEvent, Shared, dial::Targets};
-use crate::{config::Peer, shards::discovery::Hosts};
+use crate::shards::discovery::Hosts;
 
 /// Initial delay before retrying names that have not resolved yet. It is short because a starting replica waits for
 /// them.

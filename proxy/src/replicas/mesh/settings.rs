@@ -2,10 +2,13 @@
 
 use std::{net::SocketAddr, ops::RangeInclusive, time::Duration};
 
+use proxy_config::{
+    Advertise, Cluster, Peer,
+    secret::{self, SecretError},
+};
 use router_core::cluster::message::PROTOCOL;
 
 use super::{Keys, LaneBounds};
-use crate::config::{Advertise, Cluster, Peer, secret, secret::SecretError};
 
 /// Configuration of a mesh.
 #[derive(Clone, Debug)]

@@ -16,15 +16,13 @@ use pingora::{
     protocols::{Stream, http::ServerSession},
     proxy::HttpProxy,
 };
+use proxy_config::Front;
 use tokio::sync::{oneshot, watch};
 
 use self::context::{Completion, HookContext};
 pub(crate) use self::hooks::PingoraHooks;
 use super::context::RequestContext;
-use crate::{
-    config::Front,
-    request::{http1::client::ClientStream, info::RequestInfo, shared::ProxyState},
-};
+use crate::request::{http1::client::ClientStream, info::RequestInfo, shared::ProxyState};
 
 /// A request that pingora forwards.
 pub(crate) struct General<'a> {

@@ -2,6 +2,7 @@
 
 use bytes::Bytes;
 use http::HeaderValue;
+use proxy_config::Front;
 use router_core::room::NameTooLong;
 use thiserror::Error;
 
@@ -9,7 +10,7 @@ use super::{
     head::HeadError,
     response::{LocalResponse, PLAIN_TEXT},
 };
-use crate::{config::Front, metrics::FrontRefusal, request::limits::OverBudget};
+use crate::{metrics::FrontRefusal, request::limits::OverBudget};
 
 /// Reason why the proxy sends its own error response instead of a shard's response.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Error)]

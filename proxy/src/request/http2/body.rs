@@ -3,17 +3,15 @@
 use std::{future::poll_fn, mem, time::Duration};
 
 use h2::RecvStream;
+use proxy_config::Front;
 use tokio::time::{Instant, timeout_at};
 
-use crate::{
-    config::Front,
-    request::{
-        http1::{
-            head::{Framing, MAX_SMALL_BODY},
-            refusal::Refusal,
-        },
-        limits::BodyPace,
+use crate::request::{
+    http1::{
+        head::{Framing, MAX_SMALL_BODY},
+        refusal::Refusal,
     },
+    limits::BodyPace,
 };
 
 /// Maximum time for which the proxy keeps reading and discarding a request body after it has sent the response.

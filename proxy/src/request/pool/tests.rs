@@ -1,5 +1,6 @@
 use std::sync::Arc;
 
+use proxy_config::{ProxyVersion, ShardTls, certificate, shard_tls::ClientTls};
 use rustls::{ServerConfig, pki_types::PrivateKeyDer};
 use tokio::{
     io::{AsyncReadExt, AsyncWriteExt},
@@ -8,7 +9,6 @@ use tokio::{
 use tokio_rustls::TlsAcceptor;
 
 use super::*;
-use crate::config::{ProxyVersion, ShardTls, certificate, shard_tls::ClientTls};
 
 const LONG: Duration = Duration::from_secs(60);
 

@@ -9,13 +9,13 @@ use std::{
 use arc_swap::ArcSwap;
 use ipnet::IpNet;
 use parking_lot::Mutex;
-use router_core::bans::{Bans, Pattern};
-
-use super::networks::Networks;
-use crate::config::{
+use proxy_config::{
     ListFile,
     list_file::{self, Entry},
 };
+use router_core::bans::{Bans, Pattern};
+
+use super::networks::Networks;
 
 /// A set that can be built from the entries of a list file.
 pub(crate) trait EntrySet: FromIterator<Self::Entry> {

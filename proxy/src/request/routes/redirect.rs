@@ -2,14 +2,12 @@
 
 use http::HeaderValue;
 use percent_encoding::{AsciiSet, CONTROLS, percent_encode};
+use proxy_config::Redirect;
 
 use super::host;
-use crate::{
-    config::Redirect,
-    request::{
-        http1::{forwarded::Origin, head::HeadError, response::LocalResponse},
-        info::RequestInfo,
-    },
+use crate::request::{
+    http1::{forwarded::Origin, head::HeadError, response::LocalResponse},
+    info::RequestInfo,
 };
 
 pub(super) const HTTPS_PORT: u16 = 443;

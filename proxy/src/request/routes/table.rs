@@ -3,6 +3,7 @@
 use std::{borrow::Cow, net::SocketAddr, sync::Arc};
 
 use http::{HeaderName, HeaderValue};
+use proxy_config::{FixedResponse, Redirect, RouteAction};
 
 use super::{
     ACME_PATH, host,
@@ -10,7 +11,6 @@ use super::{
     path::{self, NormalPath, PathPattern},
 };
 use crate::{
-    config::{self, FixedResponse, Redirect, RouteAction},
     request::{
         http1::{head::HeadError, response::LocalResponse},
         info::RequestInfo,
@@ -68,7 +68,7 @@ pub(super) struct Found<'a> {
 }
 
 impl RouteTable {
-    pub(super) fn new(routes: &[config::Route], front: &config::Front) -> Result<Self, String> {
+    pub(super) fn new(routes: &[proxy_config::Route], front: &proxy_config::Front) -> Result<Self, String> {
         let routes = routes.iter().enumerate().map(|(index, route)| Route::new(index, route, front));
         let routes = routes.collect::<Result<Vec<_>, _>>()?;
         Ok(Self {
@@ -137,7 +137,7 @@ impl RouteTable {
 }
 
 impl Route {
-    fn new(index: usize, route: &config::Route, front: &config::Front) -> Result<Self, String> {
+    fn new(index: usize, route: &proxy_config::Route, front: &proxy_config::Front) -> Result<Self, String> {
         let prefixes = route.paths.iter().map(|prefix| PathPattern::new(prefix, false, route.ignore_case));
         let variants = route.paths.iter().chain(&route.exact_paths).filter(|_| route.ignore_trailing_slash);
         let variants = variants.map(|path| path.strip_suffix('/').map_or_else(|| format!("{path}/"), str::to_owned));

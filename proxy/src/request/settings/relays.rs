@@ -2,10 +2,9 @@
 
 use std::{collections::HashMap, time::Duration};
 
-use crate::{
-    config::{Backend, Config, Peer, ProxyVersion, TURN_SERVER, defaults},
-    routing::service::Service,
-};
+use proxy_config::{Backend, Config, Peer, ProxyVersion, TURN_SERVER, defaults};
+
+use crate::routing::service::Service;
 
 /// The servers to which connections are relayed.
 #[derive(Debug)]

@@ -6,14 +6,12 @@ use std::{
     sync::Arc,
 };
 
-use crate::{
-    clock::Clock,
-    config::{
-        CertificateFiles,
-        certificate::{self, Certificate},
-    },
-    metrics::Metrics,
+use proxy_config::{
+    CertificateFiles,
+    certificate::{self, Certificate},
 };
+
+use crate::{clock::Clock, metrics::Metrics};
 
 /// A configured file or directory, with the certificates that were loaded from it.
 #[derive(Clone)]

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use proxy_config::certificate;
 use rcgen::{CertificateParams, CustomExtension, KeyPair};
 use rustls::{
     ServerConfig,
@@ -9,7 +10,7 @@ use rustls::{
     sign::{CertifiedKey, SingleCertAndKey},
 };
 
-use crate::{config::certificate, replicas::challenges::Challenge};
+use crate::replicas::challenges::Challenge;
 
 /// The only ALPN protocol that a certificate authority offers when it validates a challenge.
 pub(crate) const ALPN_ACME: &[u8] = b"acme-tls/1";

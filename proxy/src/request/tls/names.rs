@@ -2,13 +2,12 @@
 
 use std::{collections::HashMap, sync::Arc};
 
+use proxy_config::certificate::Certificate;
 use rustls::{
     SignatureScheme,
     server::{ClientHello, ResolvesServerCert},
     sign::CertifiedKey,
 };
-
-use crate::config::certificate::Certificate;
 
 /// Certificates indexed by server name. The first certificate is the default for a missing or unknown name.
 #[derive(Debug, Default)]

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use proptest::prelude::*;
+use proxy_config::certificate;
 use rand::{RngExt, SeedableRng, rngs::StdRng};
 use rustls::{
     AlertDescription, ClientConfig, RootCertStore, ServerConfig, SupportedProtocolVersion,
@@ -16,7 +17,7 @@ use tokio::{
 use tokio_rustls::{TlsConnector, client};
 
 use super::*;
-use crate::{config::certificate, fixtures::sockets};
+use crate::fixtures::sockets;
 
 /// Returns a server configuration and a client configuration that trusts its certificate.
 fn configs(version: &'static SupportedProtocolVersion) -> (Arc<ServerConfig>, Arc<ClientConfig>) {

@@ -9,13 +9,13 @@ use std::{
     time::{Duration, Instant},
 };
 
+use proxy_config::AccessLog;
 use tokio::time::timeout;
 
 use super::relay::{ByteCounts, Relay, SessionStatus, TunnelEnd};
 use crate::{
-    config::AccessLog,
     local_error,
-    log::{access, access::TARGET},
+    log::access::{self, TARGET},
     metrics::{FrontRefusal, Label, RelayCounters, RelayDirection, RelayEnd},
     request::{
         ProxyState,

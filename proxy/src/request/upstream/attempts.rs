@@ -5,10 +5,9 @@ use std::{
     time::{Duration, Instant},
 };
 
+use proxy_config::{MAX_SHARD_ADDRESSES, Upstream};
 use rand::seq::IndexedRandom;
 use router_core::shard::ShardId;
-
-use crate::config::{MAX_SHARD_ADDRESSES, Upstream};
 
 /// The connection attempts of one request. An attempt is one pass over all addresses of a shard, without a pause.
 /// Retries on the same shard are spread over `upstream.connect_timeout`, so that a request survives a restart of the

@@ -10,6 +10,7 @@ use std::{
 };
 
 use parking_lot::Mutex;
+use proxy_config::shard_tls::ClientTls;
 use rustls::{ClientConfig, client::Resumption, pki_types::ServerName};
 use tokio::{
     io::{AsyncRead, AsyncWrite, ReadBuf},
@@ -18,7 +19,7 @@ use tokio::{
 use tokio_rustls::{TlsConnector, client::TlsStream};
 
 use super::{queue::Queue, sessions::Sessions};
-use crate::{config::shard_tls::ClientTls, stream::OverTcp};
+use crate::stream::OverTcp;
 
 /// Maximum number of addresses with a session cache. Addresses change as pods are replaced, so the caches are cleared
 /// at this limit.

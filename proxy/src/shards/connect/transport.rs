@@ -2,10 +2,10 @@
 
 use std::sync::Arc;
 
+use proxy_config::{ProxyVersion, ShardTls, shard_tls::ClientTls};
 use rustls::{ClientConfig, pki_types::ServerName};
 
 use super::{Connector, TlsSettings};
-use crate::config::{ProxyVersion, ShardTls, shard_tls::ClientTls};
 
 /// The protocol layers between TCP and HTTP on a connection to a shard.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

@@ -23,6 +23,7 @@ use std::{
 };
 
 use futures_util::{StreamExt, stream};
+use proxy_config::{DnsRecord, DnsSource};
 use router_core::shard::{ShardName, ShardSpec};
 use tokio::time::Instant;
 
@@ -38,7 +39,6 @@ pub(crate) use self::{
     targets::{Resolved, Targets},
 };
 use super::{DiscoveryError, Reporter, problems::ProblemLog};
-use crate::config::{DnsRecord, DnsSource};
 
 /// Timeout for one round, which consists of the SRV lookup and all address lookups. One query takes at most 12 s.
 const ROUND_TIMEOUT: Duration = Duration::from_secs(25);

@@ -18,6 +18,7 @@ use std::{
 use futures_util::{StreamExt, stream};
 use k8s_openapi::api::{core::v1::Service, discovery::v1::EndpointSlice};
 use kube::{Api, Client, runtime::reflector};
+use proxy_config::KubernetesSource;
 use router_core::shard::{ShardName, ShardSpec};
 use tokio::time::{Instant, MissedTickBehavior};
 
@@ -30,7 +31,6 @@ use super::{
     },
     problems::ProblemLog,
 };
-use crate::config::KubernetesSource;
 
 /// Delay after a change, so that related changes (such as a label and its endpoints) are published together.
 const DEBOUNCE_DELAY: Duration = Duration::from_millis(50);

@@ -1,12 +1,14 @@
 //! The kinds of health checks.
 
-use super::ProbeError;
-use crate::config::{HttpProbe, ProbePorts, ProbeTiming, defaults::BOSH_PATH};
+use std::sync::Arc;
+
+use proxy_config::{HttpProbe, ProbePorts, ProbeTiming, defaults::BOSH_PATH};
 use router_core::{
     agent_check::AgentReply,
     registry::{ProbeKind, Sign},
 };
-use std::sync::Arc;
+
+use super::ProbeError;
 
 /// The kind and configuration of a health check.
 #[derive(Clone)]

@@ -2,15 +2,13 @@
 
 use std::sync::Arc;
 
+use proxy_config::{ProbePorts, Probes};
 use router_core::{registry::ShardInput, shard_set::ShardSet};
 use tokio::sync::{mpsc, watch};
 
 use super::FailureReports;
 pub use super::{ProbeEvent, ProbeEvents, ProberHandle, error::ProbeError};
-use crate::{
-    config::{ProbePorts, Probes},
-    shards::{activity::Activity, connect::Connector},
-};
+use crate::shards::{activity::Activity, connect::Connector};
 
 /// Entry point for starting health checks over plain TCP.
 #[derive(Debug)]

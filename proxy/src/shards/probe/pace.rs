@@ -2,9 +2,8 @@
 
 use std::time::Duration;
 
+use proxy_config::ProbeTiming;
 use router_core::registry::Sign;
-
-use crate::config::ProbeTiming;
 
 /// Fraction of the interval that is used for fast checks, while the health state is about to change.
 pub(super) const FAST_INTERVAL_FRACTION: f64 = 0.25;

@@ -7,6 +7,7 @@ use std::{collections::BTreeSet, net::SocketAddr, time::Duration};
 
 use futures_util::{FutureExt, StreamExt, stream::FuturesUnordered};
 use http::Method;
+use proxy_config::HttpProbe;
 use router_core::{registry::MAX_SILENCE, shard::ShardName};
 use tokio::time::{Instant, timeout, timeout_at};
 
@@ -15,9 +16,7 @@ use super::{
     check::{Check, Success},
 };
 use crate::{
-    config::HttpProbe,
-    local_error,
-    local_error::LocalError,
+    local_error::{self, LocalError},
     shards::{
         connect::Connector,
         http::{Connection, FORWARDED_PROTO, Request},

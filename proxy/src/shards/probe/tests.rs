@@ -1,5 +1,6 @@
 use std::{net::Ipv4Addr, sync::Mutex};
 
+use proxy_config::{HttpProbe, ProbeTiming};
 use router_core::{
     registry::{Registry, RegistrySettings, ShardEvent},
     shard::{ShardSpec, ShardState},
@@ -11,10 +12,7 @@ use tokio::{
 };
 
 use super::*;
-use crate::{
-    config::{HttpProbe, ProbeTiming},
-    fixtures,
-};
+use crate::fixtures;
 
 const NONE: Probes = Probes { tcp: None, http: None, agent: None, grace: Duration::ZERO };
 

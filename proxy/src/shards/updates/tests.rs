@@ -1,7 +1,8 @@
+use proxy_config::ProbeTiming;
 use router_core::{shard::ShardSpec, shard_set::Fitness, time::Timestamp};
 
 use super::*;
-use crate::{config::ProbeTiming, fixtures};
+use crate::fixtures;
 
 /// The health checks use the published shard set, and a reload can add an agent port.
 #[tokio::test]

@@ -20,7 +20,7 @@ use super::super::DiscoveryError;
 /// Maximum number of records used from one response, and therefore of shards per source.
 pub(super) const MAX_RECORDS: usize = 1_024;
 /// Maximum number of addresses per shard.
-pub(super) const MAX_ADDRESSES: usize = crate::config::MAX_SHARD_ADDRESSES;
+pub(super) const MAX_ADDRESSES: usize = proxy_config::MAX_SHARD_ADDRESSES;
 /// Maximum weight of a shard, the same as in HAProxy.
 const MAX_WEIGHT: u16 = 256;
 

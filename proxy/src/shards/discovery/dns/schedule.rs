@@ -3,8 +3,7 @@
 use std::time::Duration;
 
 use common::backoff::Backoff;
-
-use crate::config::DnsSource;
+use proxy_config::DnsSource;
 
 /// Number of lookups per hold-down period while a shard is missing, regardless of the TTL. Otherwise an incomplete
 /// response with a long TTL could be the only response received before the hold-down expires.
@@ -39,8 +38,10 @@ fn within_bounds(source: &DnsSource, wait: Duration) -> Duration {
 
 #[cfg(test)]
 mod tests {
+    use proxy_config::DnsRecord;
+
     use super::*;
-    use crate::{config::DnsRecord, fixtures};
+    use crate::fixtures;
 
     fn source(min: u64, max: u64, hold_down: u64) -> DnsSource {
         let [min_refresh, max_refresh, hold_down] = [min, max, hold_down].map(secs);

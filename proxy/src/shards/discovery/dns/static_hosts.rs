@@ -17,6 +17,7 @@ use hickory_resolver::{
     },
 };
 use parking_lot::Mutex;
+use proxy_config::DnsSource;
 use router_core::shard::ShardSpec;
 
 use super::{
@@ -25,7 +26,6 @@ use super::{
     families::{Family, merge_families, resolve_both_families},
     lookup::{Found, LookupError, Servers},
 };
-use crate::config::DnsSource;
 
 /// The last resolved addresses of a shard's host names. They outlive the source's task, which a reload restarts.
 pub(in crate::shards::discovery) type KnownAddresses = Arc<Mutex<BTreeMap<String, Vec<IpAddr>>>>;

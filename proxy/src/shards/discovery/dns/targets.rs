@@ -2,8 +2,10 @@
 
 use std::{net::SocketAddr, time::Duration};
 
+use proxy_config::DnsSource;
+
 use super::{ROUND_TIMEOUT, Watcher, schedule};
-use crate::{config::DnsSource, shards::discovery::DiscoveryError};
+use crate::shards::discovery::DiscoveryError;
 
 /// The usable targets of a response.
 #[derive(Debug, Default)]

@@ -4,15 +4,13 @@ use std::sync::{Mutex, atomic::AtomicBool};
 
 use k8s_openapi::serde_json::{Value, json};
 use kube::api::{DeleteParams, Patch, PatchParams, PostParams};
+use proxy_config::defaults;
 use router_core::{registry::ShardInput, shard::Labels};
 use testkit::{Cluster, Fault, eventually};
 use tokio::sync::{mpsc, watch};
 
 use super::*;
-use crate::{
-    config::defaults,
-    shards::discovery::{DiscoveryEvent, FirstReport},
-};
+use crate::shards::discovery::{DiscoveryEvent, FirstReport};
 
 /// Watch events arrive in real time, in which this is a few seconds. It is too short for a resync to hide a broken watch.
 const WAIT_TIMEOUT: Duration = Duration::from_secs(RESYNC_INTERVAL.as_secs() / 2);

@@ -11,21 +11,19 @@ use k8s_openapi::api::{
     discovery::v1::{Endpoint, EndpointPort, EndpointSlice},
 };
 use kube::ResourceExt;
+use proxy_config::{KubernetesSource, ServicePort};
 use router_core::{
     shard::{Label, Labels, ShardName, ShardSpec, ShardState},
     time::Timestamp,
 };
 
 use super::SERVICE_LABEL;
-use crate::{
-    config::{KubernetesSource, ServicePort},
-    shards::discovery::{Annotations, DiscoveryError},
-};
+use crate::shards::discovery::{Annotations, DiscoveryError};
 
 /// Maximum number of shards per source. Exceeding it is reported as an error.
 const MAX_SHARDS: usize = 4096;
 /// Maximum number of addresses per shard.
-const MAX_ADDRESSES: usize = crate::config::MAX_SHARD_ADDRESSES;
+const MAX_ADDRESSES: usize = proxy_config::MAX_SHARD_ADDRESSES;
 /// State label value of a shard that is still being created and must not be used yet.
 const STARTING: &str = "starting";
 /// Annotation on a Service with the Unix time, in seconds, at which its shard was created. The controller sets it.

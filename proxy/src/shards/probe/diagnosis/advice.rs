@@ -1,12 +1,10 @@
 //! The alternative settings that a diagnosis tries, and the messages that name them. No message contains text from the
 //! network.
 
+use proxy_config::ProxyVersion;
 use rustls::pki_types::ServerName;
 
-use crate::{
-    config::ProxyVersion,
-    shards::connect::{ClientHello, Transport},
-};
+use crate::shards::connect::{ClientHello, Transport};
 
 const HTTP_1_1: &[u8] = b"http/1.1";
 
