@@ -18,6 +18,7 @@ mod store;
 
 use std::{sync::Arc, time::Duration};
 
+use proxy_base::liveness::TASKS;
 use tokio::{
     sync::{Mutex, watch},
     task::JoinHandle,
@@ -25,10 +26,7 @@ use tokio::{
 
 use self::{renewer::Renewer, report::Reporter};
 pub(crate) use self::{report::AcmeMetrics, settings::Settings};
-use crate::{
-    liveness::TASKS,
-    request::{ProxyState, tls::Tls},
-};
+use crate::request::{ProxyState, tls::Tls};
 
 /// Time for which an exiting process waits for a certificate that is being issued.
 const EXIT_TIMEOUT: Duration = Duration::from_secs(3);

@@ -35,6 +35,8 @@ use axum::{
     routing::{get, post, put},
 };
 use parking_lot::Mutex;
+pub use proxy_base::readiness::Readiness;
+use proxy_base::{liveness::TASKS, metrics};
 use proxy_config::{Config, Extensions};
 use tokio::{
     net::TcpListener,
@@ -50,14 +52,11 @@ use self::{
     auth::Token,
     page::{Live, ReloadNotice},
 };
-pub use crate::readiness::Readiness;
 use crate::{
     findings::{self, CertificateRow},
     haproxy::HaproxyHandle,
-    liveness::TASKS,
     media::{MediaMetrics, View},
     meeting_check::MeetingCheck,
-    metrics,
     routing::Routing,
     shard_module::Modules,
     shards::{connect::Connector, updates::ShardUpdates},

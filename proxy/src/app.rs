@@ -22,6 +22,10 @@ use std::{
 };
 
 use anyhow::Context;
+use proxy_base::{
+    liveness::TASKS,
+    log::{self, LogHandle},
+};
 use proxy_config::{Advertise, Config, Extensions};
 
 use self::{
@@ -32,12 +36,7 @@ use self::{
     shutdown::{GracefulShutdown, Signals},
     start::{Components, Serving},
 };
-use crate::{
-    liveness::TASKS,
-    log::{self, LogHandle},
-    request::workers,
-    upgrade::hand_over::HandOver,
-};
+use crate::{request::workers, upgrade::hand_over::HandOver};
 
 /// Arguments of `run`.
 #[derive(Clone, Debug, PartialEq)]

@@ -17,9 +17,10 @@ use clap::{Args, CommandFactory, Parser, Subcommand};
 use self::ctl::{Connection, Ctl};
 #[doc(hidden)]
 pub use crate::app::Start;
+use proxy_base::log::StderrWriter;
 use proxy_config::{Advertise, Checked, Config, ConfigErrors, Extensions, Loaded, Login, report_warnings};
 
-use crate::{app, log::StderrWriter, snapshot, upgrade};
+use crate::{app, snapshot, upgrade};
 
 /// `EX_USAGE` of sysexits.h: the command line or the configuration is invalid, so a restart will not help.
 pub const EXIT_USAGE: u8 = 64;
@@ -130,7 +131,7 @@ enum Task {
 /// Runs the program with the arguments of the process.
 pub fn main() -> ExitCode {
     glibc_tunables::apply();
-    execute(std::env::args_os(), &mut io::stdout(), &mut StderrWriter::new(), run)
+    execute(std::env::args_os(), &mut io::stdout(), &mut StderrWriter::detect(), run)
 }
 
 /// Runs the proxy until it is signalled to stop.

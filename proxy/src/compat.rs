@@ -2,7 +2,7 @@
 
 use std::panic::{RefUnwindSafe, UnwindSafe};
 
-use crate::{events::Events, metrics::ShardMetrics, readiness::Readiness, replicas::mesh::MeshHandle};
+use crate::replicas::mesh::MeshHandle;
 
 /// The module `proxy::server`.
 pub mod server {
@@ -11,10 +11,5 @@ pub mod server {
 
 // These types implemented the two auto traits in earlier releases. They now contain `parking_lot` locks, which do not,
 // so the traits are implemented explicitly to keep the public API compatible.
-impl RefUnwindSafe for ShardMetrics {}
 impl RefUnwindSafe for MeshHandle {}
 impl UnwindSafe for MeshHandle {}
-impl RefUnwindSafe for Events {}
-impl UnwindSafe for Events {}
-impl RefUnwindSafe for Readiness {}
-impl UnwindSafe for Readiness {}

@@ -21,14 +21,17 @@ use std::{
     time::{Duration, Instant},
 };
 
+use proxy_base::prediction::Reason;
 use router_core::{shard::ShardState, time::Timestamp};
 use serde::Serialize;
 
-pub(crate) use self::facts::{CertificateRow, Facts, ProcessFacts, ReplicaFacts, Settings, ShardFacts};
-pub(crate) use self::incidents::{Incident, Losses};
-pub(crate) use self::{forecast::Forecast, survival::is_destination};
+pub(crate) use self::{
+    facts::{CertificateRow, Facts, ProcessFacts, ReplicaFacts, Settings, ShardFacts},
+    forecast::Forecast,
+    incidents::{Incident, Losses},
+    survival::is_destination,
+};
 use self::{gaps::Gap, incidents::Incidents, returns::Sessions, survival::Survival};
-use crate::prediction::Reason;
 
 /// Maximum number of names that a message lists. Further names are only counted.
 const MAX_NAMES: usize = 5;

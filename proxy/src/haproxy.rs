@@ -21,6 +21,7 @@ mod wire;
 use std::{net::SocketAddr, sync::Arc, time::Duration};
 
 use dashmap::DashMap;
+use proxy_base::clock::Clock;
 use proxy_config::{Haproxy, HaproxyKey};
 use router_core::{
     pin::DeciderId,
@@ -37,7 +38,7 @@ use tokio::{
 
 use self::metrics::PeeringMetrics;
 pub(crate) use crate::haproxy::table::UpdateOutcome;
-use crate::{clock::Clock, moves::Moves, replicas::ClusterHandle, routing::PinListener};
+use crate::{moves::Moves, replicas::ClusterHandle, routing::PinListener};
 
 /// Capacity of the queue that notifies the peering task of routed requests, which may have to be reported to HAProxy.
 /// When the queue is full, notifications are dropped and counted.

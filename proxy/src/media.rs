@@ -11,6 +11,7 @@ mod state;
 
 use std::{io, net::UdpSocket, sync::Arc, time::Duration};
 
+use proxy_base::{clock::Clock, liveness::TASKS, metrics::Metrics, readiness::Readiness};
 use proxy_config::Media;
 use router_core::media::Flows;
 use tokio::{
@@ -25,9 +26,7 @@ use self::{
     relay::{Relay, Threads},
     state::StateFile,
 };
-use crate::{
-    clock::Clock, liveness::TASKS, metrics::Metrics, readiness::Readiness, shards::discovery::DiscoveryEvents,
-};
+use crate::shards::discovery::DiscoveryEvents;
 
 const SWEEP_INTERVAL: Duration = Duration::from_millis(250);
 /// Interval between attempts to bind the port while the previous process releases it. No media is relayed meanwhile.

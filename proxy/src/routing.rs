@@ -14,6 +14,7 @@ use std::sync::{Arc, OnceLock};
 
 use arc_swap::ArcSwapOption;
 use http::{HeaderName, HeaderValue};
+use proxy_base::{clock::Clock, events::Events, metrics::Metrics};
 use proxy_config::Front;
 use router_core::{
     placement,
@@ -30,9 +31,6 @@ use self::{
     service::Service,
 };
 use crate::{
-    clock::Clock,
-    events::Events,
-    metrics::Metrics,
     moves::Moves,
     replicas::{ClusterHandle, sessions::SuspendedSessions},
     tunnel_registry::Tunnels,

@@ -27,6 +27,10 @@ use std::{
 
 use arc_swap::ArcSwapOption;
 use parking_lot::Mutex;
+use proxy_base::{
+    events::{Category, Severity},
+    log::LogThrottle,
+};
 use proxy_config::{Config, Extensions};
 use router_core::{
     room::RoomKey,
@@ -52,11 +56,7 @@ use self::{
     rules::{Evidence, Rules},
     store::Store,
 };
-use crate::{
-    events::{Category, Severity},
-    log::LogThrottle,
-    routing::Routing,
-};
+use crate::routing::Routing;
 
 /// What a module has last reported about its shard.
 #[derive(Debug)]

@@ -23,6 +23,7 @@ use std::{
     time::Duration,
 };
 
+use proxy_base::{clock::Clock, liveness::TASKS, metrics::Metrics};
 use router_core::router::Router;
 use tokio::{
     sync::Mutex,
@@ -34,7 +35,6 @@ pub use self::{
     format::{Decoder, Encoder, FormatError, Header, Sealing, VERSION},
 };
 pub(crate) use self::{file::replace as replace_file, overrides::OverrideStore};
-use crate::{clock::Clock, liveness::TASKS, metrics::Metrics};
 
 /// Result of restoring the snapshot at startup.
 #[derive(Debug)]

@@ -14,6 +14,7 @@ mod resumption;
 use std::{io, sync::Arc, task::Context, time::Duration};
 
 use futures_util::future::BoxFuture;
+use proxy_base::prediction::{Prediction, Reason, Scenario};
 use router_core::{
     room::RoomKey,
     shard::{ShardId, ShardState},
@@ -29,7 +30,6 @@ use self::{
 };
 use crate::{
     meetings::Meetings,
-    prediction::{Prediction, Reason, Scenario},
     request::{
         http1::transport::Transport,
         info::RequestInfo,

@@ -18,11 +18,10 @@ use hyper_util::{
 };
 use instant_acme::{BodyWrapper, BytesResponse, Error, HttpClient, Problem};
 use parking_lot::Mutex;
+use proxy_base::clock::Clock;
 use proxy_config::certificate;
 use rustls::{ClientConfig, RootCertStore};
 use serde::{Deserialize, de::DeserializeOwned};
-
-use crate::clock::Clock;
 
 /// Timeout for connecting, which is divided among a host's addresses.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(15);

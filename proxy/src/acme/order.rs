@@ -7,6 +7,7 @@ use instant_acme::{
     AuthorizationState, AuthorizationStatus, ChallengeStatus, ChallengeType, Error, Identifier, NewOrder, OrderStatus,
     Problem,
 };
+use proxy_base::clock::Clock;
 use proxy_config::{AcmeChallenge, account_key::AccountKey};
 use tokio::time::{Instant, sleep, timeout};
 
@@ -18,12 +19,9 @@ use super::{
     schedule::Subject,
     settings::Settings,
 };
-use crate::{
-    clock::Clock,
-    replicas::{
-        ClusterHandle,
-        challenges::{Challenge, Challenges},
-    },
+use crate::replicas::{
+    ClusterHandle,
+    challenges::{Challenge, Challenges},
 };
 
 /// Time for which the authority may work on a validation or a certificate.

@@ -2,6 +2,7 @@
 
 use std::{sync::Arc, time::Duration};
 
+use proxy_base::clock::Clock;
 use proxy_config::account_key::AccountKey;
 use tokio::{sync::watch, time::sleep};
 
@@ -16,7 +17,6 @@ use super::{
     settings::Settings,
     store::{self, Store, file_io},
 };
-use crate::clock::Clock;
 
 /// Longest pause of the task, in seconds. After each pause it reads the wall clock again and repairs the stored files.
 const MAX_PAUSE_SECONDS: i64 = 60;

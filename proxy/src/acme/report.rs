@@ -4,13 +4,15 @@ use std::{collections::HashMap, sync::Arc};
 
 use common::metrics as reg;
 use prometheus::{IntGauge, Registry};
+use proxy_base::{
+    clock::Clock,
+    events::{Category, Severity},
+    metrics::{Counters, Success},
+};
 use proxy_config::account_key::AccountKey;
 
 use super::{domain::Domain, issued::Issued, schedule::History, store};
 use crate::{
-    clock::Clock,
-    events::{Category, Severity},
-    metrics::{Counters, Success},
     replicas::{ClusterHandle, challenges::Challenges},
     request::{
         ProxyState,

@@ -7,13 +7,14 @@ use std::{
     path::{Path, PathBuf},
 };
 
+use proxy_base::{clock::Clock, liveness::TASKS};
 use proxy_config::{
     account_key::AccountKey,
     certificate::{self, CertificateError},
 };
 
 use super::{domain::Domain, issued::Issued, schedule::History, settings::Settings};
-use crate::{clock::Clock, liveness::TASKS, snapshot};
+use crate::snapshot;
 
 /// The certificate and its key are stored twice, so that one damaged file does not lose them.
 const CERTIFICATE_FILES: [&str; 2] = ["certificate.pem", "certificate.backup.pem"];

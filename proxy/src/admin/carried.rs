@@ -2,16 +2,12 @@
 
 use std::time::Duration;
 
+use proxy_base::{carry::Carry, clock::Clock, joining::Account};
 use router_core::shard::ShardName;
 use serde::{Deserialize, Serialize};
 
 use super::{AdminState, evacuation::Evacuation, status::Monitor};
-use crate::{
-    carry::Carry,
-    clock::Clock,
-    findings::{FindingKey, Incident},
-    joining::Account,
-};
+use crate::findings::{FindingKey, Incident};
 
 #[derive(Serialize, Deserialize)]
 pub(crate) enum Item {

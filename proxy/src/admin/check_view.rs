@@ -1,15 +1,15 @@
 //! The results of the meeting check and the steps of joining for one shard, for `/v1/status` and the status page.
 
+use proxy_base::{
+    clock::Clock,
+    joining::{Counts, Step},
+    metrics::JoinRecorder,
+};
 use router_core::{shard::ShardState, shard_set::Shard};
 use serde::Serialize;
 
 use super::AdminState;
-use crate::{
-    clock::Clock,
-    joining::{Counts, Step},
-    metrics::JoinRecorder,
-    shard_module::Status,
-};
+use crate::shard_module::Status;
 
 /// In all fields, `null` means "not checked".
 #[derive(Serialize)]

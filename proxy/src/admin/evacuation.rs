@@ -8,6 +8,7 @@ mod backpressure;
 use std::{collections::HashMap, sync::Arc, time::Duration};
 
 use parking_lot::Mutex;
+use proxy_base::events::{Category, Severity};
 use rand::seq::SliceRandom;
 use router_core::{
     shard::{ShardName, ShardState},
@@ -21,7 +22,6 @@ use tokio::{
 
 use self::backpressure::Backpressure;
 use crate::{
-    events::{Category, Severity},
     replicas::ClusterHandle,
     routing::Routing,
     shard_module::Modules,

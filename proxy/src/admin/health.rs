@@ -1,9 +1,9 @@
 //! `/healthz` and `/readyz`.
 
 use axum::{extract::State, http::StatusCode, response::IntoResponse};
+use proxy_base::liveness::TASKS;
 
 use super::AdminState;
-use crate::liveness::TASKS;
 
 /// `GET /healthz`
 pub(super) async fn healthz() -> impl IntoResponse {

@@ -2,11 +2,10 @@
 
 use std::time::{Duration, Instant};
 
+use proxy_base::prediction::{Prediction, Scenario};
+
 use super::AdminState;
-use crate::{
-    findings::is_destination,
-    prediction::{Prediction, Scenario},
-};
+use crate::findings::is_destination;
 
 /// Time per participant for which the status reuses a prediction. This limits its share of the CPU at any size.
 const TTL_PER_PARTICIPANT: Duration = Duration::from_millis(1);

@@ -11,6 +11,10 @@ use axum::{
     Json,
     extract::{Query, State, rejection::QueryRejection},
 };
+use proxy_base::{
+    clock::Clock,
+    metrics::{FrontRefusal, Label, Success},
+};
 use router_core::{
     shard::{ShardName, ShardState},
     shard_set::{Shard, ShardSet},
@@ -20,9 +24,7 @@ use serde::{Deserialize, Serialize};
 
 use super::{AdminState, api::ApiError, check_view::CheckView, evacuation::runs_elsewhere, predict::Cached};
 use crate::{
-    clock::Clock,
     findings::{Evaluator, Facts, Losses, ProcessFacts, ReplicaFacts, Settings, ShardFacts, Verdict},
-    metrics::{FrontRefusal, Label, Success},
     replicas::reports::Setup,
     shard_module::Attendance,
 };

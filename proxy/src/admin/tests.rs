@@ -8,6 +8,7 @@ mod shards;
 
 use std::{collections::HashMap, net::SocketAddr};
 
+use proxy_base::clock::Clock;
 use reqwest::{Method, RequestBuilder};
 use router_core::{
     room::{KeyHasher, RoomKey, RoomName},
@@ -24,9 +25,7 @@ use tokio::{
 
 use super::*;
 use crate::{
-    clock::Clock,
-    fixtures,
-    fixtures::name,
+    fixtures::{self, name},
     routing::decider::Decider,
     tunnel_registry::{CloseCause, TunnelGuard, Tunnels},
 };

@@ -2,12 +2,10 @@
 
 use std::time::Duration;
 
+use proxy_base::liveness::TASKS;
 use tokio::{net::TcpListener, sync::watch, task::JoinHandle};
 
-use crate::{
-    admin::{self, AdminState},
-    liveness::TASKS,
-};
+use crate::admin::{self, AdminState};
 
 /// Time allowed at exit for in-flight requests, including requests in transit to a port that was handed over.
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(2);
@@ -66,13 +64,14 @@ async fn wait_until_true(mut flag: watch::Receiver<bool>) {
 mod tests {
     use std::sync::Arc;
 
+    use proxy_base::readiness::Readiness;
     use tokio::{
         io::{AsyncReadExt, AsyncWriteExt},
         net::TcpStream,
     };
 
     use super::*;
-    use crate::{admin::AdminParts, fixtures, readiness::Readiness};
+    use crate::{admin::AdminParts, fixtures};
 
     /// An old process without clients exits immediately, but must first serve the admin connections that it accepted.
     #[tokio::test]

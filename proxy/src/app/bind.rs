@@ -3,6 +3,7 @@
 use std::{io, net::SocketAddr, sync::Arc, time::Duration};
 
 use anyhow::Context;
+use proxy_base::{clock::Clock, events::Events, metrics::Metrics};
 use proxy_config::{Config, secret};
 use router_core::{
     pin::DeciderId,
@@ -15,10 +16,7 @@ use tokio::net::TcpListener;
 use super::Start;
 use crate::{
     acme,
-    clock::Clock,
-    events::Events,
     media::MediaPort,
-    metrics::Metrics,
     replicas::mesh::{Mesh, MeshConfig},
     request::{tls::Tls, workers},
     shards::updates,

@@ -3,6 +3,7 @@
 use std::sync::{Arc, OnceLock};
 
 use anyhow::Context;
+use proxy_base::{liveness::TASKS, readiness::Readiness};
 use proxy_config::{Config, Extensions, secret, shard_tls::ClientTls};
 use tokio::{sync::mpsc, time::Instant};
 
@@ -10,10 +11,8 @@ use super::{bind::Base, haproxy, housekeeping};
 use crate::{
     admin::{AdminParts, AdminState},
     findings::CertificateRow,
-    liveness::TASKS,
     meeting_check::{Checker, MeetingCheck},
     moves::Moves,
-    readiness::Readiness,
     replicas::{membership::Membership, sessions::SuspendedSessions},
     request::{
         ProxyState, list_reload,

@@ -4,6 +4,7 @@ use std::{io::ErrorKind, path::PathBuf, sync::Arc, time::Duration};
 
 use common::backoff::Backoff;
 use futures_util::future::join;
+use proxy_base::liveness::TASKS;
 use tokio::{
     net::UnixStream,
     sync::watch,
@@ -12,7 +13,6 @@ use tokio::{
 
 use crate::{
     app::shutdown::{GRACE_TIMEOUT, SignalAction, Signals},
-    liveness::TASKS,
     request::{ProxyState, limits::Connections},
     shard_module::Modules,
     upgrade::{

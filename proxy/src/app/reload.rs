@@ -4,14 +4,16 @@ mod renames;
 
 use std::{collections::BTreeSet, path::PathBuf, sync::Arc, time::Duration};
 
+use proxy_base::{
+    events::{Category, Severity},
+    liveness::TASKS,
+    log::LogHandle,
+};
 use proxy_config::{Checked, Config, Extensions, secret, shard_tls::ClientTls};
 
 use crate::{
     acme::{self, Acme},
     admin::{AdminState, RefusedReload},
-    events::{Category, Severity},
-    liveness::TASKS,
-    log::LogHandle,
     media::MediaRouter,
     replicas::{ClusterHandle, mesh::Keys},
     request::{ProxyState, limits::Capacity, settings::Settings, tls::Tls},

@@ -5,6 +5,11 @@ use std::{path::Path, sync::Arc, time::Duration};
 use anyhow::Context;
 use arc_swap::ArcSwap;
 use pingora::{proxy::http_proxy, server::configuration::ServerConf};
+use proxy_base::{
+    events::{Category, Severity},
+    liveness::TASKS,
+    readiness::Readiness,
+};
 use proxy_config::{Config, Extensions};
 use router_core::{cluster::Node, pin::DeciderId};
 use tokio::{
@@ -24,14 +29,11 @@ use super::{
 use crate::{
     acme::{Acme, AcmeMetrics},
     admin::ReloadRequest,
-    events::{Category, Severity},
     haproxy::metrics::PeeringMetrics,
-    liveness::TASKS,
     media::{MediaParts, MediaPort, MediaRouter},
     meeting_check::MeetingCheck,
     meetings::Meetings,
     moves::Moves,
-    readiness::Readiness,
     replicas::{ClusterParts, membership::Membership, mesh::Mesh, metrics::ReplicaMetrics},
     request::{
         ProxyState,

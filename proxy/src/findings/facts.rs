@@ -7,16 +7,18 @@ use std::{
     time::Duration,
 };
 
+use proxy_base::{
+    joining::{Failing, Failure, Subject},
+    metrics::{CheckFailure, FrontRefusal, RelayStatus},
+    prediction::Prediction,
+};
 use proxy_config::{Config, Extensions, Jitsi, Route, RouteAction};
 use router_core::{shard::ShardState, shard_set::Shard};
 use serde::Serialize;
 
 use super::incidents::{Condition, DETECTION_DELAY, Losses};
 use crate::{
-    joining::{Failing, Failure, Subject},
     meeting_check::{Assessment, Audit, RejoinPolicy},
-    metrics::{CheckFailure, FrontRefusal, RelayStatus},
-    prediction::Prediction,
     replicas::{
         mesh::Outcome,
         reports::{PeerReport, Setup},

@@ -1,9 +1,9 @@
 //! A prediction as the admin API, the status page and `ctl` show it.
 
+use proxy_base::prediction::{Outcome, Prediction, Reason};
 use serde::Serialize;
 
 use super::count;
-use crate::prediction::{Outcome, Prediction, Reason};
 
 #[derive(Debug, Serialize)]
 pub(crate) struct Forecast {

@@ -3,6 +3,7 @@
 use std::{net::SocketAddr, time::Duration};
 
 use common::net::is_private;
+use proxy_base::joining::{BridgeCounters, Failing, Failure, Step, Subject, TokenError, Verdict};
 
 use super::{
     Finding,
@@ -11,7 +12,6 @@ use super::{
     gaps::Gap,
     list,
 };
-use crate::joining::{BridgeCounters, Failing, Failure, Step, Subject, TokenError, Verdict};
 
 /// Time in which clients repeat a join that was refused while their room was being restored.
 const CONFERENCE_DELAY: Duration = Duration::from_secs(10);

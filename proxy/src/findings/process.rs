@@ -2,6 +2,8 @@
 
 use std::time::Duration;
 
+use proxy_base::metrics::{FrontRefusal, Label};
+
 use super::{
     CertificateRow, Facts, Finding, ProcessFacts,
     Severity::{Critical, Info, Warning},
@@ -9,7 +11,6 @@ use super::{
     gaps::Gap,
     joins, list,
 };
-use crate::metrics::{FrontRefusal, Label};
 
 /// Delay before a lack of readiness is reported, because a process is not ready while it starts and while it stops.
 const READINESS_DELAY: Duration = Duration::from_secs(60);

@@ -4,6 +4,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use proxy_base::prediction::{Prediction, Reason};
 use proxy_config::Login;
 use router_core::{shard::ShardState, shard_set::Shard};
 use serde::Serialize;
@@ -15,7 +16,6 @@ use super::{
     gaps::{self, Gap},
     list,
 };
-use crate::prediction::{Prediction, Reason};
 
 const RESTART: &str = "a restart of Prosody or Jicofo";
 

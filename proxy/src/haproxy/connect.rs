@@ -12,6 +12,7 @@ use std::{
 };
 
 use bytes::{Buf, BytesMut};
+use proxy_base::{local_error, log::LogThrottle, metrics::HaproxyRefusal};
 use proxy_config::{Haproxy, HaproxyPeer, Peer};
 use rand::RngExt;
 use tokio::{
@@ -26,9 +27,7 @@ use super::{
     link::{self, Report, Reporter, Up},
     session::{Session, SharedDefinition},
 };
-use crate::{
-    haproxy::metrics::PeeringMetrics, local_error, log::LogThrottle, metrics::HaproxyRefusal, shards::discovery::Hosts,
-};
+use crate::{haproxy::metrics::PeeringMetrics, shards::discovery::Hosts};
 
 /// Timeout for a handshake, from connecting to receiving the status line.
 const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(5);

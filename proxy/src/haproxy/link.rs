@@ -10,6 +10,7 @@ use std::{
 };
 
 use bytes::{Buf, BytesMut};
+use proxy_base::liveness::TASKS;
 use tokio::{
     io::{AsyncReadExt, AsyncWriteExt},
     net::{TcpStream, tcp::OwnedWriteHalf},
@@ -22,7 +23,6 @@ use super::{
     session::{Event, Session},
     table::UpdateOut,
 };
-use crate::liveness::TASKS;
 
 /// Interval between heartbeats, the same as HAProxy's.
 const HEARTBEAT_INTERVAL: Duration = Duration::from_secs(3);

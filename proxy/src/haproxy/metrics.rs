@@ -2,11 +2,9 @@
 
 use common::metrics::{counter, counters, gauge, gauges};
 use prometheus::{IntCounter, IntGauge, IntGaugeVec, Registry};
+use proxy_base::metrics::{Counters, HaproxyRefusal, HaproxyUpdateOutcome, as_gauge};
 
-use crate::{
-    haproxy::{PeerState, UpdateOutcome},
-    metrics::{Counters, HaproxyRefusal, HaproxyUpdateOutcome, as_gauge},
-};
+use crate::haproxy::{PeerState, UpdateOutcome};
 
 /// The `roompin_haproxy_*` metrics.
 pub(crate) struct PeeringMetrics {

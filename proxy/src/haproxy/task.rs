@@ -10,6 +10,7 @@ use std::{
 };
 
 use dashmap::DashMap;
+use proxy_base::liveness::TASKS;
 use router_core::room::RoomKey;
 use tokio::{
     net::TcpListener,
@@ -28,7 +29,6 @@ use super::{
 };
 use crate::{
     haproxy::connect::{self, Connector},
-    liveness::TASKS,
     moves::Cause,
 };
 

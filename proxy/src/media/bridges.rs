@@ -6,6 +6,7 @@ mod polled;
 
 use std::{collections::BTreeSet, sync::Arc};
 
+use proxy_base::{liveness::TASKS, readiness::Readiness};
 use proxy_config::Media;
 use router_core::media::{BridgeName, Bridges};
 use tokio::{sync::mpsc, task::JoinSet, time::Instant};
@@ -15,7 +16,7 @@ use self::{
     polled::Reporter,
 };
 use super::{MediaMetrics, relay::SharedFlows};
-use crate::{liveness::TASKS, readiness::Readiness, shards::discovery::DiscoveryEvents};
+use crate::shards::discovery::DiscoveryEvents;
 
 fn source_name(field: &str, index: usize) -> Arc<str> {
     format!("media.bridges.{field}[{index}]").into()

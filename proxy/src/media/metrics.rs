@@ -5,11 +5,13 @@ use std::{collections::BTreeMap, net::SocketAddr, sync::Arc};
 use arc_swap::ArcSwapOption;
 use common::metrics::{counter, counters, gauge, gauges};
 use prometheus::{IntCounter, IntCounterVec, IntGauge, IntGaugeVec, Registry};
+use proxy_base::{
+    label,
+    metrics::{Counters, Label, as_gauge},
+};
 use proxy_config::Media;
 use router_core::media::{BridgeName, Bridges, Census, Dropped, End};
 use serde::Serialize;
-
-use crate::metrics::{Counters, Label, as_gauge, label};
 
 const STATES: [&str; 3] = ["asking", "open", "resting"];
 const DIRECTIONS: [&str; 2] = ["to_bridge", "to_client"];

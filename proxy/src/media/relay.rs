@@ -12,6 +12,11 @@ use std::{
     time::Instant,
 };
 
+use proxy_base::{
+    clock::Clock,
+    liveness::{Monitor, TASKS},
+    log::LogThrottle,
+};
 use router_core::{
     media::{Client, Flows},
     time::Timestamp,
@@ -21,11 +26,6 @@ use rustix::{buffer::spare_capacity, event::epoll};
 use super::{
     metrics::{DropReason, MediaMetrics},
     sockets::{self, BATCH_SIZE, Batches, SLOT_SIZE, Slot},
-};
-use crate::{
-    clock::Clock,
-    liveness::{Monitor, TASKS},
-    log::LogThrottle,
 };
 
 /// Epoll tokens of the public socket and the stop pipe. A flow's token is its port, so these are above the port range.

@@ -10,10 +10,10 @@ use std::{
     time::Duration,
 };
 
+use proxy_base::liveness::TASKS;
 use router_core::{media::Saved, time::Timestamp};
 
 use super::{MediaMetrics, relay::SharedFlows};
-use crate::liveness::TASKS;
 
 /// Minimum interval between writes. The short interval applies if flows have started or ended, and the long one if only
 /// their timestamps have changed.

@@ -11,6 +11,7 @@ use std::{
 };
 
 use futures_util::future::join_all;
+use proxy_base::clock::Clock;
 use proxy_config::certificate::Validity;
 use tokio::{sync::Semaphore, task::JoinSet};
 
@@ -18,7 +19,7 @@ use self::certificates::MAX_SERVERS;
 pub(super) use self::certificates::Verification;
 pub(crate) use self::certificates::{TurnCheck, TurnResult};
 use super::client::Target;
-use crate::{clock::Clock, shard_module::Health};
+use crate::shard_module::Health;
 
 const INTERVAL: Duration = Duration::from_secs(300);
 /// Interval while there is something to report.

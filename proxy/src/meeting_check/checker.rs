@@ -6,6 +6,7 @@ use std::{
     time::{Duration, Instant},
 };
 
+use proxy_base::{liveness::TASKS, metrics::JoinOutcome};
 use router_core::{
     shard::{ShardName, ShardState},
     shard_set::{Fitness, Shard},
@@ -25,8 +26,6 @@ use super::{
     observation::Observation,
 };
 use crate::{
-    liveness::TASKS,
-    metrics::JoinOutcome,
     routing::Routing,
     shard_module::Modules,
     shards::{connect::Connector, updates::ShardUpdates},

@@ -5,6 +5,7 @@ use std::{fmt, net::SocketAddr, time::Duration};
 use bytes::Bytes;
 use futures_util::{FutureExt, SinkExt, StreamExt};
 use http::{HeaderValue, Method, header};
+use proxy_base::local_error;
 use proxy_config::Jitsi;
 use tokio::time::{Instant, timeout_at};
 use tokio_tungstenite::{
@@ -13,13 +14,10 @@ use tokio_tungstenite::{
 };
 
 use super::fault::Fault;
-use crate::{
-    local_error,
-    shards::{
-        connect::{Connector, ShardStream},
-        http::{Connection, Request, USER_AGENT},
-        probe::MAX_TIMER_DELAY,
-    },
+use crate::shards::{
+    connect::{Connector, ShardStream},
+    http::{Connection, Request, USER_AGENT},
+    probe::MAX_TIMER_DELAY,
 };
 
 /// Timeout for one network operation, such as a connection attempt, an HTTP request or an XMPP exchange.

@@ -5,10 +5,10 @@
 
 use std::{sync::Arc, time::Duration};
 
+use proxy_base::{carry::Carry, clock::Clock};
 use router_core::{shard_set::Shard, time::Timestamp};
 
 use super::{CheckedShard, MeetingCheck, carried::CarriedCheck};
-use crate::{carry::Carry, clock::Clock};
 
 /// Time within which the shard of a carried result must be discovered.
 const CARRIED_TTL: Duration = Duration::from_secs(60);

@@ -35,6 +35,7 @@ use std::{io, net::SocketAddr, ops::RangeInclusive, sync::Arc, time::Duration};
 use arc_swap::ArcSwap;
 use bytes::Bytes;
 use parking_lot::Mutex;
+use proxy_base::liveness::TASKS;
 use proxy_config::Peer;
 pub use proxy_config::mesh_key::{KeyError, MeshKey};
 use router_core::cluster::{Lane, Node, ReplicaId};
@@ -55,7 +56,7 @@ pub use self::{
     table::{LinkInfo, MAX_LINKS},
 };
 use self::{dial::Targets, hello::Hello, link::Link, noise::ReplayCache, peers::PeerList, table::Table};
-use crate::{liveness::TASKS, shards::discovery::Hosts};
+use crate::shards::discovery::Hosts;
 
 /// Minimum interval between warnings about rejected connections.
 const WARNING_INTERVAL: Duration = Duration::from_secs(10);

@@ -5,14 +5,12 @@ use std::{collections::BTreeSet, sync::Arc, time::Duration};
 use common::metrics::{counter, counters, float_gauges, gauge, gauges, histograms};
 use parking_lot::Mutex;
 use prometheus::{GaugeVec, HistogramVec, IntCounter, IntCounterVec, IntGauge, IntGaugeVec, Registry};
+use proxy_base::metrics::as_gauge;
 use router_core::cluster::{ClaimOutcome, ClusterEvent, Lane, ReplicaState};
 
-use crate::{
-    metrics::as_gauge,
-    replicas::{
-        Member,
-        mesh::{Counters as Mesh, Direction, Outcome, Side},
-    },
+use crate::replicas::{
+    Member,
+    mesh::{Counters as Mesh, Direction, Outcome, Side},
 };
 
 /// Histogram buckets from 1 ms, the state machine's resolution, to 1 s, which is well above `cluster.claim_timeout`.

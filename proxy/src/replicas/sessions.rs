@@ -14,12 +14,12 @@ use std::{
 use aws_lc_rs::aead::{Aad, CHACHA20_POLY1305, LessSafeKey, Nonce, UnboundKey};
 use bytes::Bytes;
 use parking_lot::Mutex;
+use proxy_base::{carry::Carry, clock::Clock};
 use router_core::cluster::Lane;
 use serde::{Deserialize, Serialize};
 use tokio::sync::mpsc;
 
 use super::{ClusterHandle, mesh::MeshEvent};
-use crate::{carry::Carry, clock::Clock};
 
 /// First version of the mesh protocol that supports sharing session states.
 const VERSION: u16 = 6;

@@ -12,6 +12,14 @@ use std::{
 };
 
 use bytes::Bytes;
+use proxy_base::{
+    clock::Clock,
+    events::{Category, Events, Severity},
+    liveness::TASKS,
+    log::throttle::LogThrottle,
+    metrics::Metrics,
+    readiness::Readiness,
+};
 use router_core::{
     cluster::{Cluster, ClusterEvent, ClusterSettings, Input, Node, Output, ReplicaId, ReplicaState, message::Message},
     router::{Decision, Refusal, Router},
@@ -24,13 +32,7 @@ use tokio::{
 
 use super::{ClusterHandle, Command, LaneBytes, Link, MAX_QUEUED_COMMANDS, Member, TaskChannels, View};
 use crate::{
-    clock::Clock,
-    events::{Category, Events, Severity},
-    liveness::TASKS,
-    log::throttle::LogThrottle,
-    metrics::Metrics,
     moves::Moves,
-    readiness::Readiness,
     replicas::{
         challenges::Challenges,
         mesh::{self, Mesh, MeshEvent, MeshHandle, Sent},

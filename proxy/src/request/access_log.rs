@@ -9,6 +9,7 @@ use std::{
     time::{Duration, Instant},
 };
 
+use proxy_base::log::access::{self, Line, TARGET};
 use proxy_config::AccessLog;
 use router_core::{
     room::{self, Request, RoomKey, RoomName, Target},
@@ -16,7 +17,6 @@ use router_core::{
 };
 
 use crate::{
-    log::access::{self, Line, TARGET},
     request::{
         ProxyState,
         info::{GeneratedId, RequestInfo},

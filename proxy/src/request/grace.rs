@@ -5,6 +5,7 @@
 
 use std::time::Duration;
 
+use proxy_base::metrics::GaugeGuard;
 use router_core::{
     room::{RoomKey, Target},
     router::{Refusal, Route},
@@ -13,10 +14,7 @@ use router_core::{
 use tokio::time::{Instant, sleep};
 
 use super::settings::Settings;
-use crate::{
-    metrics::GaugeGuard,
-    routing::{Location, RequestTarget, Routing},
-};
+use crate::routing::{Location, RequestTarget, Routing};
 
 pub(crate) const POLL_INTERVAL: Duration = Duration::from_millis(100);
 /// Time for which a participant waits for its shard to restart if the room has nowhere else to go. It is enough for a

@@ -11,4 +11,4 @@ pub(crate) mod response;
 pub(crate) mod transport;
 pub(crate) mod upstream_head;
 
-pub(crate) use crate::framing::{chunks, response_body};
+pub(crate) use proxy_base::framing::{chunks, response_body};

@@ -2,9 +2,12 @@
 
 use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher, Hash};
 
-use crate::{
+use proxy_base::{
     joining::{Failure, Subject},
     metrics::JoinOutcome,
+};
+
+use crate::{
     request::{ProxyState, info::RequestInfo},
     routing::{PinOutcome, Routed},
 };

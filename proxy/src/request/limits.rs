@@ -20,6 +20,7 @@ use std::sync::{
 };
 
 use prometheus::{IntCounter, IntGauge};
+pub(crate) use proxy_base::log::throttle::LogThrottle;
 
 pub(crate) use self::{
     budgets::{Budgets, OverBudget, Reservation},
@@ -31,10 +32,7 @@ pub(crate) use self::{
     source::{Source, client_address},
     tables::SourceRates,
 };
-pub(crate) use crate::{
-    log::throttle::LogThrottle,
-    request::limits::queue::{Admission, ShardPermit, ShardQueues},
-};
+pub(crate) use crate::request::limits::queue::{Admission, ShardPermit, ShardQueues};
 
 /// State of the limits, shared by all connections.
 #[derive(Debug, Default)]

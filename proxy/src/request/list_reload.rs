@@ -2,11 +2,12 @@
 
 use std::{sync::Arc, time::Duration};
 
-use super::{ProxyState, routes::lists::Refreshed};
-use crate::{
+use proxy_base::{
     events::{Category, Severity},
     liveness::TASKS,
 };
+
+use super::{ProxyState, routes::lists::Refreshed};
 
 /// Interval between checks of the files. A file must be the same at two consecutive checks, so a change takes effect at
 /// the second check after it.

@@ -3,6 +3,7 @@
 use std::{io, sync::Arc, task::Context, time::Duration};
 
 use futures_util::future::BoxFuture;
+use proxy_base::prediction::{Prediction, Scenario};
 use router_core::{
     preference::Releases,
     room::{RoomKey, RoomName},
@@ -14,12 +15,7 @@ use super::{
     info::RequestInfo,
     limits::Reservation,
 };
-use crate::{
-    prediction::{Prediction, Scenario},
-    routing::Routed,
-    shards::connect::ShardStream,
-    tunnel_registry::HealthChange,
-};
+use crate::{routing::Routed, shards::connect::ShardStream, tunnel_registry::HealthChange};
 
 /// What the request path asks about meetings. One instance serves all connections.
 pub(crate) trait MeetingHooks: Send + Sync {

@@ -8,13 +8,11 @@ use std::{
 };
 
 use parking_lot::{Mutex, MutexGuard};
+use proxy_base::stream::OverTcp;
 use router_core::shard::ShardId;
 
 use super::{http1::forwarded::ClientId, workers};
-use crate::{
-    shards::connect::{Connector, ShardStream},
-    stream::OverTcp,
-};
+use crate::shards::connect::{Connector, ShardStream};
 
 /// The connection pool, with one partition per worker. Workers do not share connections, because a socket's readiness
 /// events go to the worker that opened it.

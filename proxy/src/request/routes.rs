@@ -18,6 +18,7 @@ use std::{
 use arc_swap::ArcSwapOption;
 use http::{HeaderName, HeaderValue};
 use ipnet::IpNet;
+use proxy_base::readiness::Readiness;
 use proxy_config::Config;
 
 use self::{
@@ -34,7 +35,7 @@ use super::{
     },
     info::RequestInfo,
 };
-use crate::{readiness::Readiness, routing::service::Service};
+use crate::routing::service::Service;
 
 /// Paths that load balancers poll every few seconds over plain HTTP.
 pub(crate) const HEALTH_CHECK_PATHS: [&[u8]; 2] = [b"/about/health", b"/_health"];

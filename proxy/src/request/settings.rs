@@ -6,6 +6,7 @@ use std::{net::IpAddr, sync::Arc, time::Duration};
 
 use http::{HeaderName, HeaderValue};
 use ipnet::IpNet;
+use proxy_base::socket_options::LOST_PEER_TIMEOUT;
 use proxy_config::{AccessLog, Config, Extensions, Front, Jitsi, RouteAction, Tunnels, Upstream};
 use router_core::{
     bans::Bans,
@@ -19,10 +20,7 @@ use super::{
     room_api::DOCKER_DOMAIN,
     routes::{Reply, Routes, lists::List},
 };
-use crate::{
-    routing::{RequestTarget, Routed},
-    socket_options::LOST_PEER_TIMEOUT,
-};
+use crate::routing::{RequestTarget, Routed};
 
 /// Snapshot of the configuration for handling requests.
 #[derive(Debug)]

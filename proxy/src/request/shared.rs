@@ -3,6 +3,10 @@
 use std::{sync::Arc, time::Instant};
 
 use arc_swap::{ArcSwap, ArcSwapOption};
+use proxy_base::{
+    metrics::{Metrics, RequestOutcome, ShardMetrics},
+    readiness::Readiness,
+};
 use router_core::{room::Target, router, shard::ShardId};
 
 use super::{
@@ -14,8 +18,6 @@ use super::{
     settings::Settings,
 };
 use crate::{
-    metrics::{Metrics, RequestOutcome, ShardMetrics},
-    readiness::Readiness,
     routing::{NO_SHARD, PinOutcome, RequestTarget, Routed, Routing},
     shards::{connect::Connector, probe::FailureReports},
     tunnel_registry::Tunnels,

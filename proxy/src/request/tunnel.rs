@@ -17,6 +17,11 @@ use std::{
     time::{Duration, Instant},
 };
 
+use proxy_base::{
+    metrics::{RequestOutcome, TunnelOutcome},
+    socket_options,
+    stream::OverTcp,
+};
 use router_core::shard::ShardId;
 use tokio::{
     io::{AsyncReadExt, AsyncWriteExt},
@@ -32,7 +37,6 @@ use self::{
 };
 use super::limits::{Reservation, TRANSFER_BYTES};
 use crate::{
-    metrics::{RequestOutcome, TunnelOutcome},
     request::{
         ProxyState,
         access_log::{self, EndedRequest, Served},
@@ -46,8 +50,6 @@ use crate::{
     },
     routing::{PinOutcome, Routed},
     shards::connect::ShardStream,
-    socket_options,
-    stream::OverTcp,
 };
 
 /// Timeout for writing the response head to the client. `front.write_timeout` applies if it is shorter.

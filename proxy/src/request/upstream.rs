@@ -8,6 +8,7 @@ use std::{
     time::{Duration, Instant},
 };
 
+use proxy_base::socket_options;
 use tokio::{
     net::TcpStream,
     time::{sleep_until, timeout},
@@ -21,7 +22,6 @@ use crate::{
     request::{ProxyState, http1::refusal::Refusal, limits::ShardPermit},
     routing::{PinOutcome, Routed, service::Service},
     shards::connect::ShardStream,
-    socket_options,
     tunnel_registry::HealthChange,
 };
 

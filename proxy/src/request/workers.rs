@@ -3,13 +3,12 @@
 
 use std::{cell::Cell, io, thread, time::Duration};
 
+use proxy_base::liveness::TASKS;
 use tokio::{
     net::{TcpListener, TcpStream},
     runtime::{Builder, Handle},
     sync::watch,
 };
-
-use crate::liveness::TASKS;
 
 /// Time for the workers to close and log their remaining connections.
 const STOP_TIMEOUT: Duration = Duration::from_millis(500);

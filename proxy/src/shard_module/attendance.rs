@@ -5,11 +5,11 @@ use std::{
     sync::Arc,
 };
 
+use proxy_base::prediction::{Prediction, Reason, Scenario};
 use router_core::{room::RoomKey, shard::ShardName};
 use serde::Deserialize;
 
 use super::Modules;
-use crate::prediction::{Prediction, Reason, Scenario};
 
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(default)]

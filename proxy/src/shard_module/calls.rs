@@ -2,11 +2,11 @@
 
 use std::time::Instant;
 
+use proxy_base::clock::Clock;
 use router_core::{room::RoomKey, shard::ShardName, time::Timestamp};
 use serde::{Deserialize, Serialize};
 
 use super::{Modules, Status, rules::RETRY_WINDOW};
-use crate::clock::Clock;
 
 /// A series of refused calls. It ends when the reason for the last refusal must have expired.
 #[derive(Clone, Copy, Default, Deserialize, Serialize)]

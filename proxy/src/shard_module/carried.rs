@@ -4,11 +4,11 @@
 
 use std::time::Instant;
 
+use proxy_base::{carry::Carry, clock::Clock};
 use router_core::time::Timestamp;
 use serde::{Deserialize, Serialize};
 
 use super::{Modules, TransferredRecord, calls::RefusedCalls, gaps::Gaps};
-use crate::{carry::Carry, clock::Clock};
 
 #[derive(Serialize, Deserialize)]
 pub(crate) enum Item {

@@ -6,11 +6,11 @@ use aws_lc_rs::{
     aead::{AES_256_GCM, Aad, LessSafeKey, Nonce, UnboundKey},
     hmac,
 };
+use proxy_base::joining::BridgeCounters;
 use router_core::room::RoomKey;
 use serde::{Deserialize, Serialize, de::IgnoredAny};
 
 use super::Attendance;
-use crate::joining::BridgeCounters;
 
 /// Total size of the answers in one poll, beyond which further answers wait for the next poll. It keeps the request
 /// below nginx's default body limit of 1 MiB.

@@ -19,6 +19,7 @@ use std::{
 
 use arc_swap::ArcSwapOption;
 use futures_util::{StreamExt, future::select_ok, stream::FuturesUnordered};
+use proxy_base::{local_error, socket_options, stream::Stream};
 use proxy_config::{Jitsi, ProxyVersion, defaults::BOSH_PATH, shard_tls::ClientTls};
 use tokio::{io::AsyncWriteExt, net::TcpStream, time::timeout};
 pub(super) use transport::{ClientHello, Transport};
@@ -28,7 +29,6 @@ pub(crate) use self::{
     queue::{ConnectError, Timeouts},
     tls::TlsToShard,
 };
-use crate::{local_error, socket_options, stream::Stream};
 
 /// Opens connections to shards. Clones share the settings, which a reload replaces.
 #[derive(Clone, Debug, Default)]

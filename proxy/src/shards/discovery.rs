@@ -24,6 +24,7 @@ use std::{
 pub(crate) use dns::{Hosts, Resolved, Targets};
 pub use error::DiscoveryError;
 pub(crate) use problems::ProblemLog;
+use proxy_base::liveness::TASKS;
 use proxy_config::{DnsRecord, DnsSource, KubernetesSource, Shards, SourceKind};
 use router_core::{
     registry::ShardInput,
@@ -34,8 +35,6 @@ use tokio::{
     sync::{mpsc, watch},
     task::JoinHandle,
 };
-
-use crate::liveness::TASKS;
 
 /// Minimum time for which the shards of a source are kept after a reload removes it, so that new sources can take them
 /// over.

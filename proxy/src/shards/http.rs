@@ -13,13 +13,13 @@ use std::{io, mem, sync::LazyLock};
 use bytes::BytesMut;
 use futures_util::FutureExt;
 use http::Method;
+use proxy_base::framing::response_body::ResponseBody;
 use proxy_config::Jitsi;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
 use self::head::HeadParser;
 pub(crate) use self::head::ResponseHead;
 use super::connect::ShardStream;
-use crate::framing::response_body::ResponseBody;
 
 pub(crate) const USER_AGENT: &str = "roompin-probe";
 /// Marks a request as one that reached the proxy over HTTPS, which many shards do not redirect.

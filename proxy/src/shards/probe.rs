@@ -26,6 +26,7 @@ use diagnosis::{Observation, Symptom};
 pub(crate) use error::ProbeError;
 use pace::{FAST_INTERVAL_FRACTION, Pace};
 pub(crate) use passive_check::FailureReports;
+use proxy_base::liveness::TASKS;
 use proxy_config::{ProbePorts, Probes};
 use router_core::{
     registry::{ProbeFailure, ProbeKind, ShardInput, Sign},
@@ -44,7 +45,6 @@ use self::{
     runner::Runner,
 };
 use super::{activity::Activity, connect::Connector};
-use crate::liveness::TASKS;
 
 /// The first check runs at a random time within this fraction of the interval, so that checks start soon but not all at
 /// once.

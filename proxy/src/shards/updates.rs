@@ -7,6 +7,7 @@ use std::{
 };
 
 use parking_lot::Mutex;
+use proxy_base::{carry::Carry, clock::Clock, events::Events, metrics::Metrics, readiness::Readiness};
 use proxy_config::{Probes, SourceKind};
 use router_core::{
     registry::{ProbeKind, RegistrySettings, ShardEvent, ShardInput, ShardOverride},
@@ -22,11 +23,6 @@ use tokio::{
 };
 
 use crate::{
-    carry::Carry,
-    clock::Clock,
-    events::Events,
-    metrics::Metrics,
-    readiness::Readiness,
     shards::{
         activity::SlowShards,
         discovery::{Annotate, DiscoveryError, DiscoveryEvent, DiscoveryEvents},

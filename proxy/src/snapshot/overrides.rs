@@ -16,16 +16,16 @@ use std::{
     time::Duration,
 };
 
+use proxy_base::{
+    events::{Category, Events, Severity},
+    liveness::TASKS,
+    metrics::{Metrics, Success},
+};
 use router_core::{registry::ShardOverride, router::Router, shard::ShardState, time::Timestamp};
 use serde::{Deserialize, Serialize};
 use tokio::sync::Mutex;
 
 use super::file;
-use crate::{
-    events::{Category, Events, Severity},
-    liveness::TASKS,
-    metrics::{Metrics, Success},
-};
 
 pub(super) const SUFFIX: &str = "overrides";
 

@@ -1,6 +1,7 @@
 use std::{fs, os::unix::fs::PermissionsExt, time::Duration};
 
 use proptest::prelude::*;
+use proxy_base::{events::Events, metrics::Success};
 use proxy_config::{Config, secret};
 use router_core::{
     pin::{DeciderId, Pin},
@@ -15,11 +16,7 @@ use tempfile::TempDir;
 use testkit::repository::{read, released};
 
 use super::*;
-use crate::{
-    events::Events,
-    fixtures::{self, NOW, name},
-    metrics::Success,
-};
+use crate::fixtures::{self, NOW, name};
 
 fn pin(shard: &str) -> Pin {
     let created = Timestamp(NOW.0 - 1_000);

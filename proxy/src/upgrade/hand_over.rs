@@ -3,6 +3,7 @@
 use std::{io, sync::Arc, time::Duration};
 
 use anyhow::Context;
+use proxy_base::{carry::Owner, liveness::TASKS};
 use tokio::{
     net::UnixStream,
     task::JoinHandle,
@@ -18,8 +19,6 @@ use super::{
 };
 use crate::{
     admin::AdminState,
-    carry::Owner,
-    liveness::TASKS,
     replicas::membership::Membership,
     request::ProxyState,
     snapshot::{OverrideStore, SnapshotWriter},

@@ -7,6 +7,7 @@ use std::{
     time::Duration,
 };
 
+use proxy_base::liveness::TASKS;
 use router_core::{
     room::RoomKey,
     shard::{ShardId, ShardName},
@@ -19,7 +20,6 @@ use tokio::{
 
 use super::wire::{self, Frame, Message};
 use crate::{
-    liveness::TASKS,
     request::ProxyState,
     routing::{
         Routing,

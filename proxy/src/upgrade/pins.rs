@@ -6,6 +6,7 @@
 
 use std::io;
 
+use proxy_base::clock::Clock;
 use router_core::{
     pin::Pin,
     room::RoomKey,
@@ -14,10 +15,7 @@ use router_core::{
 use tokio::io::AsyncWrite;
 
 use super::wire;
-use crate::{
-    clock::Clock,
-    snapshot::{Decoder, Encoder, FormatError, Header, Sealing},
-};
+use crate::snapshot::{Decoder, Encoder, FormatError, Header, Sealing};
 
 /// Maximum number of pins in one frame. Each takes about 41 bytes.
 const PINS_PER_FRAME: usize = 8_192;

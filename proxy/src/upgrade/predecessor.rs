@@ -9,6 +9,7 @@ use std::{
     time::Duration,
 };
 
+use proxy_base::{carry::Sections, clock::Clock};
 use router_core::{router::Router, shard::ShardName};
 use tokio::{
     net::{TcpListener, UnixStream},
@@ -20,11 +21,7 @@ use super::{
     released::ReleasedState,
     wire::{self, Frame, Intent, Message, Role},
 };
-use crate::{
-    carry::Sections,
-    clock::Clock,
-    upgrade::socket::{self, UpgradeSocket},
-};
+use crate::upgrade::socket::{self, UpgradeSocket};
 
 /// Timeout for each message from the old process.
 const MESSAGE_TIMEOUT: Duration = Duration::from_secs(10);

@@ -15,15 +15,18 @@ use std::{
     time::Duration,
 };
 
+use proxy_base::liveness::TASKS;
 use tokio::{
     net::{UnixListener, UnixStream},
     sync::mpsc,
     task::JoinHandle,
 };
 
-use super::released::StateFormat;
-use super::wire::{self, Intent, Message, PROTOCOL};
-use crate::{liveness::TASKS, request::ProxyState, upgrade::link};
+use super::{
+    released::StateFormat,
+    wire::{self, Intent, Message, PROTOCOL},
+};
+use crate::{request::ProxyState, upgrade::link};
 
 /// Timeout for a client's hello.
 const HELLO_TIMEOUT: Duration = Duration::from_secs(2);

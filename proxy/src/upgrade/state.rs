@@ -1,6 +1,8 @@
 //! Lists the owners whose state the next process takes over.
 
-use crate::{admin::AdminState, carry::Owner, meeting_check::MeetingCheck, request::ProxyState, routing::Routing};
+use proxy_base::carry::Owner;
+
+use crate::{admin::AdminState, meeting_check::MeetingCheck, request::ProxyState, routing::Routing};
 
 /// Returns the owners whose state is sent before the next process starts to check the shards.
 pub(crate) fn early_owners(meeting_check: &MeetingCheck) -> [&dyn Owner; 1] {
@@ -59,13 +61,12 @@ pub(crate) fn late_owners(admin: &AdminState) -> [&dyn Owner; 1] {
 
 #[cfg(test)]
 mod tests {
+    use proxy_base::carry::Carry;
     use serde_json::Value;
     use testkit::repository::{read, released};
 
     use super::*;
-    use crate::{
-        carry::Carry, replicas::sessions::SuspendedSessions, shard_module::Modules, shards::updates::ShardUpdates,
-    };
+    use crate::{replicas::sessions::SuspendedSessions, shard_module::Modules, shards::updates::ShardUpdates};
 
     /// Returns whether all fields of `old` have the same values in `new`.
     fn is_contained(old: &Value, new: &Value) -> bool {

@@ -3,6 +3,7 @@
 use std::{io, net::SocketAddr, path::Path, sync::Arc, time::Duration};
 
 use anyhow::Context;
+use proxy_base::{carry::Owner, clock::Clock};
 use proxy_config::{Probes, Upgrade};
 use router_core::{
     registry::ShardInput,
@@ -15,8 +16,6 @@ use tokio::net::TcpListener;
 use super::{predecessor::Predecessor, state, wire::Role};
 use crate::{
     admin::AdminState,
-    carry::Owner,
-    clock::Clock,
     request::ProxyState,
     routing::Routing,
     snapshot::addresses,

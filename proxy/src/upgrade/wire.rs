@@ -3,7 +3,7 @@
 //! ```text
 //! frame = length(u32, of kind and body) kind(u8) body
 //! kind  = 'W': one [`Message`] as JSON;  'P': pins as a complete snapshot, including its checksum;
-//!         'S': the name of a section, a line feed, and the next bytes of that section (see `crate::carry`)
+//!         'S': the name of a section, a line feed, and the next bytes of that section (see `proxy_base::carry`)
 //! ```
 //! File descriptors are attached to a dedicated byte right after the message that lists them, so that no ordinary
 //! read can discard them.

@@ -7,11 +7,10 @@
 use std::{collections::BTreeSet, ops::Not, sync::LazyLock};
 
 use memchr::memmem::{self, Finder};
+use proxy_base::prediction::Reason;
 use roxmltree::Node;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
-
-use crate::prediction::Reason;
 
 const MUC: &str = "http://jabber.org/protocol/muc";
 const MUC_USER: &str = "http://jabber.org/protocol/muc#user";

@@ -8,12 +8,12 @@ use std::{
 };
 
 use memchr::memmem;
-
-use super::messages::{Message, MessageReader};
-use crate::{
+use proxy_base::{
     joining::{Failure, Subject, TokenError},
     metrics::{JoinOutcome, ShardMetrics},
 };
+
+use super::messages::{Message, MessageReader};
 
 /// Bytes after which the search for the login's result stops. The shard sends about 600 bytes before it.
 const MAX_LOGIN_BYTES: usize = 4096;
@@ -238,10 +238,11 @@ fn has(bytes: &[u8], text: &str) -> bool {
 
 #[cfg(test)]
 mod tests {
+    use proxy_base::{clock::Clock, metrics::Metrics};
     use router_core::shard::ShardId;
 
     use super::*;
-    use crate::{clock::Clock, metrics::Metrics, request::tunnel::frames::text_frame};
+    use crate::request::tunnel::frames::text_frame;
 
     /// Returns the verdict after three guests have each sent a conference request, received `stanzas` and
     /// disconnected. A host joins after each guest.

@@ -3,6 +3,10 @@
 use std::time::Duration;
 
 use base64::{Engine, engine::general_purpose::URL_SAFE_NO_PAD};
+use proxy_base::{
+    clock::Clock,
+    prediction::{Prediction, Reason, Scenario},
+};
 use router_core::{room::RoomKey, shard::ShardId};
 use serde::Deserialize;
 
@@ -12,11 +16,7 @@ use super::{
     observer::Observer,
     resumption,
 };
-use crate::{
-    clock::Clock,
-    prediction::{Prediction, Reason, Scenario},
-    shard_module::Uptime,
-};
+use crate::shard_module::Uptime;
 
 /// Time in which a shard module reports a new meeting.
 const RECORD_DELAY: Duration = Duration::from_secs(3);

@@ -3,6 +3,7 @@
 //! The application reconnects if its room is destroyed with the room's own JID as the reason. For any other reason, it
 //! hangs up.
 
+use proxy_base::prediction::Reason;
 use router_core::room::RoomName;
 
 use super::{
@@ -11,7 +12,6 @@ use super::{
 };
 use crate::{
     meeting_check::RejoinPolicy,
-    prediction::Reason,
     request::{info::RequestInfo, tunnel::frames::text_frame},
 };
 

@@ -7,6 +7,7 @@
 
 use std::{io, time::Duration};
 
+use proxy_base::metrics::GaugeGuard;
 use router_core::{room::RoomKey, shard::ShardId, time::Timestamp};
 use tokio::{
     io::{AsyncRead, AsyncReadExt, AsyncWrite},
@@ -21,7 +22,6 @@ use super::{
 };
 use crate::{
     meetings::Meetings,
-    metrics::GaugeGuard,
     replicas::sessions::SessionKey,
     request::{
         grace::{POLL_INTERVAL, RESTART_TIMEOUT},

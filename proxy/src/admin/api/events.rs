@@ -4,10 +4,11 @@ use axum::{
     Json,
     extract::{Query, State, rejection::QueryRejection},
 };
+use proxy_base::events::Event;
 use serde::{Deserialize, Serialize};
 
 use super::ApiError;
-use crate::{admin::AdminState, events::Event};
+use crate::admin::AdminState;
 
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]

@@ -1,9 +1,10 @@
 //! `/v1/relays`: the servers of `tls.turn` and `tls.passthrough`.
 
 use axum::{Json, extract::State};
+use proxy_base::metrics::RelayStatus;
 use serde::Serialize;
 
-use crate::{admin::AdminState, metrics::RelayStatus};
+use crate::admin::AdminState;
 
 #[derive(Serialize)]
 pub(in crate::admin) struct RelayList {

@@ -10,6 +10,7 @@ use axum::{
     extract::{State, rejection::JsonRejection},
     http::{StatusCode, Uri},
 };
+use proxy_base::events::{Category, Severity};
 use router_core::{
     cluster::ReplicaId,
     room::{MAX_RAW_NAME, RoomKey, RoomName},
@@ -20,11 +21,7 @@ use router_core::{
 use serde::{Deserialize, Serialize};
 
 use super::{ApiError, shards};
-use crate::{
-    admin::AdminState,
-    events::{Category, Severity},
-    moves::Cause,
-};
+use crate::{admin::AdminState, moves::Cause};
 
 /// API representation of a room.
 #[derive(Serialize)]

@@ -10,6 +10,10 @@ use axum::{
     },
     http::StatusCode,
 };
+use proxy_base::{
+    events::{Category, Severity},
+    metrics::{Direction, RecentStatus},
+};
 use router_core::{
     agent_check::{AgentAdmin, AgentWeight, MAX_WEIGHT},
     registry::ShardInput,
@@ -20,11 +24,11 @@ use serde::{Deserialize, Serialize};
 
 use super::ApiError;
 use crate::{
-    admin::evacuation::Evacuation,
-    admin::{AdminState, evacuation},
-    events::{Category, Severity},
+    admin::{
+        AdminState,
+        evacuation::{self, Evacuation},
+    },
     meeting_check::MeetingCheck,
-    metrics::{Direction, RecentStatus},
     shard_module::Status,
 };
 

@@ -5,6 +5,7 @@ use std::{collections::BTreeMap, fmt::Write, sync::Arc, time::Duration};
 use axum::{extract::State, http::StatusCode, response::Response};
 use common::status_page::{MAX_VIEWERS, Trends, Viewers};
 use parking_lot::{Mutex, MutexGuard};
+use proxy_base::events::{Category, Severity};
 use router_core::shard::{ShardName, ShardState};
 use serde::Serialize;
 use tokio::{
@@ -13,10 +14,7 @@ use tokio::{
 };
 
 use super::view::{PageView, ShardRow};
-use crate::{
-    admin::{AdminState, api::ApiError},
-    events::{Category, Severity},
-};
+use crate::admin::{AdminState, api::ApiError};
 
 /// Number of samples of the room count that are kept for each shard. Together they cover ten minutes.
 const SAMPLES: usize = 60;

@@ -2,6 +2,9 @@
 
 use std::{net::SocketAddr, sync::atomic::Ordering};
 
+use proxy_base::metrics::{
+    Direction, JoinOutcome, Label as _, RecentStatus, RelayStatus, RequestOutcome, ShardMetrics,
+};
 use router_core::{
     cluster::ReplicaState,
     shard::{ShardName, ShardState},
@@ -12,7 +15,6 @@ use crate::{
     admin::{AdminState, RefusedReload, check_view::CheckView},
     findings::{CertificateRow, Verdict},
     media::View,
-    metrics::{Direction, JoinOutcome, Label as _, RecentStatus, RelayStatus, RequestOutcome, ShardMetrics},
     replicas::Member,
 };
 

@@ -8,6 +8,7 @@ use std::{
 };
 
 use parking_lot::{Mutex, MutexGuard};
+use proxy_base::log::LogThrottle;
 use tokio::{
     io::AsyncWriteExt,
     net::{TcpListener, TcpStream},
@@ -23,7 +24,6 @@ use super::{
     link,
     table::Admission,
 };
-use crate::log::LogThrottle;
 
 /// Delay after a failed accept, which usually means that file descriptors have run out.
 const ACCEPT_RETRY_DELAY: Duration = Duration::from_millis(50);

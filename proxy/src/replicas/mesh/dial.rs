@@ -1,6 +1,5 @@
 //! Dials peers, with one task for each address at which a replica is expected.
 
-use crate::local_error;
 use std::{
     collections::{BTreeSet, HashMap},
     net::SocketAddr,
@@ -13,6 +12,7 @@ use std::{
 
 use common::backoff::Backoff;
 use parking_lot::{Mutex, MutexGuard};
+use proxy_base::{liveness::TASKS, local_error};
 use router_core::cluster::ReplicaId;
 use tokio::{net::TcpStream, sync::Notify, task::AbortHandle, time::Instant};
 
@@ -23,7 +23,6 @@ use super::{
     hello::Verdict,
     link,
 };
-use crate::liveness::TASKS;
 
 /// Maximum number of addresses to dial.
 const MAX_TARGETS: usize = 256;

@@ -3,6 +3,7 @@
 use std::{io, sync::Arc, time::Duration};
 
 use bytes::Bytes;
+use proxy_base::liveness::TASKS;
 use router_core::cluster::{Lane, ReplicaId};
 use socket2::{SockRef, TcpKeepalive};
 use tokio::{
@@ -22,7 +23,6 @@ use super::{
     noise::{Opener, Sealer, Session},
     table::{LinkRegistration, Table},
 };
-use crate::liveness::TASKS;
 
 /// TCP user timeout: the peer is considered dead if sent data stays unacknowledged for this long. It also closes a link
 /// whose peer stops reading for this long.

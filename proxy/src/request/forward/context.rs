@@ -6,8 +6,9 @@ use std::{
     time::{Duration, Instant},
 };
 
+use proxy_base::metrics::RequestOutcome;
+
 use crate::{
-    metrics::RequestOutcome,
     request::{
         ProxyState,
         access_log::{self, EndedRequest, Served},

@@ -15,6 +15,7 @@ mod receive;
 use std::{net::SocketAddr, time::Duration};
 
 use bytes::BytesMut;
+use proxy_base::{metrics::RequestOutcome, stream::OverTcp};
 use tokio::sync::watch;
 
 use self::{client::Client, failure::Failure};
@@ -24,7 +25,6 @@ use super::{
     splice::{self, Splice},
 };
 use crate::{
-    metrics::RequestOutcome,
     request::{
         ProxyState,
         access_log::Served,
@@ -40,7 +40,6 @@ use crate::{
     },
     routing::{PinOutcome, Routed},
     shards::connect::ShardStream,
-    stream::OverTcp,
 };
 
 /// Hop-by-hop headers that a simple request may have. They are not forwarded.

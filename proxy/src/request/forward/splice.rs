@@ -14,6 +14,7 @@ use std::{
     time::Duration,
 };
 
+use proxy_base::stream::SCRATCH_SIZE;
 use tokio::{
     io::Interest,
     net::TcpStream,
@@ -21,7 +22,7 @@ use tokio::{
 };
 
 use self::pipes::{PIPES, Pipe, Pipes};
-use crate::{request::limits::Reservation, stream::SCRATCH_SIZE};
+use crate::request::limits::Reservation;
 
 /// Minimum number of remaining body bytes for which `splice` is used. For fewer bytes, copying costs no more than
 /// managing the page references.

@@ -24,6 +24,10 @@ use pingora::protocols::{
     GetProxyDigest, GetSocketDigest, GetTimingDigest, Peek, Shutdown, SocketDigest, Ssl, TimingDigest, UniqueID,
     UniqueIDType, raw_connect::ProxyDigest,
 };
+use proxy_base::{
+    socket_options,
+    stream::{OverTcp, poll_read_into},
+};
 use tokio::{
     io::{AsyncRead, AsyncWrite, AsyncWriteExt, ReadBuf},
     net::TcpStream,
@@ -37,11 +41,7 @@ use super::{
     refusal::Refusal,
     transport::Transport,
 };
-use crate::{
-    request::limits::{BodyPace, ConnectionPermit},
-    socket_options,
-    stream::{OverTcp, poll_read_into},
-};
+use crate::request::limits::{BodyPace, ConnectionPermit};
 
 /// Maximum number of bytes buffered from the client while a response is pending. Large enough for a small body.
 const MAX_READ_BUFFER: usize = MAX_SMALL_BODY;

@@ -60,9 +60,9 @@ pub(crate) fn head(data: &[u8]) {
 
 /// Checks that a chunked body ends at the offset that the grammar defines, however the input is split.
 pub(crate) fn chunks(data: &[u8]) {
-    let whole = ChunkScanner::new().scan(data);
+    let whole = ChunkScanner::for_request().scan(data);
     let step = 1 + usize::from(data.first().copied().unwrap_or_default()) % 9;
-    let (mut scanner, mut passed, mut pieces) = (ChunkScanner::new(), 0, Ok(None));
+    let (mut scanner, mut passed, mut pieces) = (ChunkScanner::for_request(), 0, Ok(None));
     for piece in data.chunks(step) {
         pieces = scanner.scan(piece).map(|end| end.map(|end| passed + end));
         passed += piece.len();

@@ -13,13 +13,11 @@ use std::{
     time::Duration,
 };
 
+use proxy_base::stream::{OverTcp, with_scratch};
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 
 use super::transport::Transport;
-use crate::{
-    request::limits::{Progress, Reservation},
-    stream::{OverTcp, with_scratch},
-};
+use crate::request::limits::{Progress, Reservation};
 
 /// Time for which input is discarded after the client's machine has received all data.
 pub(crate) const LINGER_TIMEOUT: Duration = Duration::from_millis(500);

@@ -2,6 +2,7 @@
 
 use bytes::Bytes;
 use http::HeaderValue;
+use proxy_base::metrics::FrontRefusal;
 use proxy_config::Front;
 use router_core::room::NameTooLong;
 use thiserror::Error;
@@ -10,7 +11,7 @@ use super::{
     head::HeadError,
     response::{LocalResponse, PLAIN_TEXT},
 };
-use crate::{metrics::FrontRefusal, request::limits::OverBudget};
+use crate::request::limits::OverBudget;
 
 /// Reason why the proxy sends its own error response instead of a shard's response.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Error)]

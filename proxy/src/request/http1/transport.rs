@@ -1,11 +1,9 @@
 //! The transport of a client connection: plain TCP or TLS.
 
+use proxy_base::stream::{OverTcp, Stream};
 use tokio::net::TcpStream;
 
-use crate::{
-    request::tls::TlsStream,
-    stream::{OverTcp, Stream},
-};
+use crate::request::tls::TlsStream;
 
 /// A plain socket, or a TLS connection that the proxy terminates.
 pub(crate) type Transport = Stream<TlsStream>;

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use crate::stream::SCRATCH_SIZE;
+use proxy_base::stream::SCRATCH_SIZE;
 
 /// Number of response bytes that the streams of a connection share.
 const CONNECTION_BYTES: usize = 512 * 1024;

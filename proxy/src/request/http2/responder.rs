@@ -12,10 +12,11 @@ use std::{
 use bytes::Bytes;
 use h2::{Reason, SendStream, server::SendResponse};
 use http::{HeaderName, HeaderValue, Response, StatusCode};
+use proxy_base::stream::SCRATCH_SIZE;
 use tokio::{sync::oneshot, time::timeout};
 
 use super::head;
-use crate::{request::http1::response::LocalResponse, stream::SCRATCH_SIZE};
+use crate::request::http1::response::LocalResponse;
 
 /// Maximum size of a final body part for which `send` returns as soon as flow control has capacity for it, without
 /// waiting until it has left the stream's queue.

@@ -13,6 +13,10 @@ use std::{
 };
 
 use parking_lot::Mutex;
+use proxy_base::{
+    log::throttle::LogThrottle,
+    metrics::{Budget, GaugeGuard, Label, Metrics},
+};
 use router_core::shard_set::ShardSet;
 use tokio::time::{sleep, timeout};
 
@@ -22,10 +26,6 @@ use super::{
     progress::Progress,
     share::PRESSURE,
     source::Source,
-};
-use crate::{
-    log::throttle::LogThrottle,
-    metrics::{Budget, GaugeGuard, Label, Metrics},
 };
 
 /// Interval at which the first waiting request of a source checks the budgets again.

@@ -8,12 +8,13 @@ use std::{
     time::Duration,
 };
 
+use proxy_base::metrics::{Budget, Label};
+
 use super::{
     cost::{Amounts, Cost, Destination},
     share::{PRESSURE, is_within_share},
     source::Source,
 };
-use crate::metrics::{Budget, Label};
 
 /// The resources that one participant needs. A source's share is never smaller than this, however small the budget is.
 const PARTICIPANT: Amounts = [8, 8, 4, 256 * 1024, 1];

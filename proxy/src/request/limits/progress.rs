@@ -9,12 +9,11 @@ use std::{
     time::Duration,
 };
 
+use proxy_base::socket_options;
 use tokio::{
     net::TcpStream,
     time::{Instant, Sleep, sleep},
 };
-
-use crate::socket_options;
 
 const MEASUREMENT_INTERVAL: Duration = Duration::from_millis(250);
 

@@ -7,10 +7,9 @@ use std::{collections::VecDeque, sync::Arc};
 
 use dashmap::DashMap;
 use parking_lot::{Mutex, MutexGuard};
+use proxy_base::metrics::ShardMetrics;
 use router_core::shard::ShardId;
 use tokio::sync::oneshot;
-
-use crate::metrics::ShardMetrics;
 
 /// One queue per shard, created on first use while a limit is configured.
 #[derive(Debug, Default)]
@@ -150,8 +149,9 @@ impl Drop for ShardPermit {
 
 #[cfg(test)]
 mod tests {
+    use proxy_base::metrics::Metrics;
+
     use super::*;
-    use crate::metrics::Metrics;
 
     const SHARD: ShardId = ShardId(3);
 

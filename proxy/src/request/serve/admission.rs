@@ -5,6 +5,7 @@ use std::{
     time::{Duration, Instant as StdInstant},
 };
 
+use proxy_base::metrics::{Budget, FrontRefusal, RequestOutcome};
 use router_core::{room::Target, router::Route};
 use tokio::{
     net::TcpStream,
@@ -16,7 +17,6 @@ use super::{
     proxy_protocol::{self, ReceiveError},
 };
 use crate::{
-    metrics::{Budget, FrontRefusal, RequestOutcome},
     request::{
         ProxyState,
         http1::refusal::Refusal,

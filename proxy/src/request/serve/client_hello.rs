@@ -3,11 +3,12 @@
 
 use std::io;
 
+use proxy_base::stream::with_scratch;
 use rustix::net::{RecvFlags, recv};
 use rustls::server::Acceptor;
 use tokio::{io::Interest, net::TcpStream};
 
-use crate::{request::tls::challenge::ALPN_ACME, stream::with_scratch};
+use crate::request::tls::challenge::ALPN_ACME;
 
 /// Maximum number of bytes to inspect. A `ClientHello` with post-quantum keys is about 2 KiB.
 const MAX_HELLO_BYTES: usize = 16 * 1024;

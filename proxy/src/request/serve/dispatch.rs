@@ -3,12 +3,11 @@
 use std::{mem, net::IpAddr, sync::Arc, time::Instant};
 
 use common::net::is_private;
+use proxy_base::{joining::Failure, metrics::RequestOutcome};
 use router_core::room::Target;
 
 use super::{ConnectionHandler, requester::Requester};
 use crate::{
-    joining::Failure,
-    metrics::RequestOutcome,
     request::{
         bosh,
         forward::RequestContext,

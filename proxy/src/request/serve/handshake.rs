@@ -7,6 +7,10 @@
 
 use std::{net::SocketAddr, sync::Arc, time::Instant as StdInstant};
 
+use proxy_base::{
+    joining::{Failure, Subject},
+    metrics::Handshake,
+};
 use rustls::ServerConfig;
 use tokio::{
     net::TcpStream,
@@ -14,16 +18,12 @@ use tokio::{
 };
 
 use super::{ConnectionHandler, LAST_REQUEST_TIMEOUT, client_hello::peek_hello};
-use crate::{
-    joining::{Failure, Subject},
-    metrics::Handshake,
-    request::{
-        http1::{client::ClientStream, refusal::Refusal},
-        join_steps::party,
-        limits::ConnectionPermit,
-        tls::{HandshakeError, Tls, TlsStream, challenge},
-        tunnel,
-    },
+use crate::request::{
+    http1::{client::ClientStream, refusal::Refusal},
+    join_steps::party,
+    limits::ConnectionPermit,
+    tls::{HandshakeError, Tls, TlsStream, challenge},
+    tunnel,
 };
 
 impl ConnectionHandler {

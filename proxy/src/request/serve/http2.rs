@@ -22,6 +22,7 @@ use bytes::Bytes;
 use futures_util::{FutureExt, StreamExt, future::BoxFuture, stream::FuturesUnordered};
 use h2::{RecvStream, server::SendResponse};
 use http::Request;
+use proxy_base::metrics::{Budget, GaugeGuard};
 use thiserror::Error;
 use tokio::time::{Instant, Sleep, sleep_until, timeout_at};
 
@@ -31,14 +32,11 @@ use self::{
     wakeup::Wakeup,
 };
 use super::{ConnectionHandler, LAST_REQUEST_TIMEOUT};
-use crate::{
-    metrics::{Budget, GaugeGuard},
-    request::{
-        http1::{client::ClientStream, forwarded::Origin, head::Framing, refusal::Refusal},
-        http2::{ReadLimit, RequestBody, Responder, Socket, head},
-        limits::{Cost, Source},
-        settings::Settings,
-    },
+use crate::request::{
+    http1::{client::ClientStream, forwarded::Origin, head::Framing, refusal::Refusal},
+    http2::{ReadLimit, RequestBody, Responder, Socket, head},
+    limits::{Cost, Source},
+    settings::Settings,
 };
 
 /// Maximum number of concurrent streams per connection. HAProxy and nginx have similar limits.

@@ -7,15 +7,13 @@ use std::{
     time::{Duration, Instant},
 };
 
+use proxy_base::socket_options;
 use tokio::{net::TcpListener, sync::watch};
 
 use super::{AcceptedConnection, ConnectionHandler};
-use crate::{
-    request::{
-        limits::{Connections, Cost},
-        workers::Worker,
-    },
-    socket_options,
+use crate::request::{
+    limits::{Connections, Cost},
+    workers::Worker,
 };
 
 /// Delay after `accept` fails for lack of file descriptors or memory. Retrying immediately would busy-loop.

@@ -3,11 +3,11 @@
 use std::{net::SocketAddr, time::Instant};
 
 use http::HeaderValue;
+use proxy_base::metrics::{FrontRefusal, RequestOutcome};
 use router_core::room::Target;
 
 use super::ConnectionHandler;
 use crate::{
-    metrics::{FrontRefusal, RequestOutcome},
     request::{
         access_log::{self, EndedRequest, Served},
         bosh,

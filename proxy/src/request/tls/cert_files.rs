@@ -6,12 +6,11 @@ use std::{
     sync::Arc,
 };
 
+use proxy_base::{clock::Clock, metrics::Metrics};
 use proxy_config::{
     CertificateFiles,
     certificate::{self, Certificate},
 };
-
-use crate::{clock::Clock, metrics::Metrics};
 
 /// A configured file or directory, with the certificates that were loaded from it.
 #[derive(Clone)]

@@ -8,6 +8,7 @@ use std::{path::PathBuf, sync::Arc, time::Duration};
 
 use arc_swap::ArcSwap;
 use parking_lot::Mutex;
+use proxy_base::{clock::Clock, liveness::TASKS, metrics::Metrics};
 use proxy_config::{
     Tls as TlsSettings, TlsVersion,
     certificate::{self, Certificate},
@@ -21,7 +22,7 @@ use rustls::{
 use tokio::time::MissedTickBehavior;
 
 use super::{ALPN_H2, cert_files::Source, names::SniResolver};
-use crate::{clock::Clock, liveness::TASKS, metrics::Metrics, replicas::challenges::Challenges};
+use crate::replicas::challenges::Challenges;
 
 /// Interval between checks for changed certificate files.
 const POLL_INTERVAL: Duration = Duration::from_secs(2);

@@ -3,6 +3,11 @@
 use std::time::{Duration, Instant};
 
 use http::HeaderValue;
+use proxy_base::{
+    metrics::{RequestOutcome, TunnelOutcome},
+    socket_options,
+    stream::OverTcp,
+};
 use tokio::{io::AsyncWriteExt, time::sleep};
 
 use super::{
@@ -11,7 +16,6 @@ use super::{
     outcome::AttemptOutcome,
 };
 use crate::{
-    metrics::{RequestOutcome, TunnelOutcome},
     request::{
         ProxyState,
         http1::{client::ClientStream, refusal::Refusal, upstream_head},
@@ -19,8 +23,6 @@ use crate::{
     },
     routing::Routed,
     shards::connect::ShardStream,
-    socket_options,
-    stream::OverTcp,
 };
 
 /// Timeout for a room's handshake with a slow shard. It is the default of nginx's `proxy_read_timeout`.

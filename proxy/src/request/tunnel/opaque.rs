@@ -9,14 +9,16 @@ use std::{
     time::{Duration, Instant},
 };
 
+use proxy_base::{
+    local_error,
+    log::access::{self, TARGET},
+    metrics::{FrontRefusal, Label, RelayCounters, RelayDirection, RelayEnd},
+};
 use proxy_config::AccessLog;
 use tokio::time::timeout;
 
 use super::relay::{ByteCounts, Relay, SessionStatus, TunnelEnd};
 use crate::{
-    local_error,
-    log::access::{self, TARGET},
-    metrics::{FrontRefusal, Label, RelayCounters, RelayDirection, RelayEnd},
     request::{
         ProxyState,
         http1::{client::ClientStream, transport::Transport},

@@ -1,9 +1,9 @@
 //! Classifies the result of an attempt to open a tunnel.
 
+use proxy_base::{joining::Failure, metrics::JoinOutcome};
+
 use super::handshake::{UpgradeError, UpgradeResponse};
 use crate::{
-    joining::Failure,
-    metrics::JoinOutcome,
     request::{ProxyState, http1::refusal::Refusal, info::RequestInfo, join_steps},
     routing::Routed,
     shards::connect::ShardStream,

@@ -10,6 +10,10 @@ mod flow;
 
 use std::task::{Context, Poll};
 
+use proxy_base::{
+    metrics::{CloseReason, Label},
+    stream::{OverTcp, with_scratch},
+};
 use tokio::{
     io::{AsyncRead, AsyncWrite},
     net::TcpStream,
@@ -22,9 +26,7 @@ use self::{
 };
 use super::frames::FrameScanner;
 use crate::{
-    metrics::{CloseReason, Label},
     request::upstream,
-    stream::{OverTcp, with_scratch},
     tunnel_registry::{CloseCause, Tunnel, TunnelGuard},
 };
 

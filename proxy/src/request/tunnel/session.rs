@@ -9,6 +9,12 @@ use std::{
     time::Duration,
 };
 
+use proxy_base::{
+    metrics::{Direction, ShardMetrics, TunnelOutcome},
+    prediction::{Prediction, Scenario},
+    socket_options,
+    stream::OverTcp,
+};
 use router_core::{shard::ShardState, time::Timestamp};
 use tokio::{
     io::{AsyncRead, AsyncWrite},
@@ -17,8 +23,6 @@ use tokio::{
 
 use super::relay::{ByteCounts, Relay, SessionStatus, TunnelEnd};
 use crate::{
-    metrics::{Direction, ShardMetrics, TunnelOutcome},
-    prediction::{Prediction, Scenario},
     request::{
         ProxyState,
         access_log::{self, EndedTunnel},
@@ -26,8 +30,6 @@ use crate::{
         meetings::{LostSession, XmppHooks},
     },
     routing::{PinOutcome, Routed},
-    socket_options,
-    stream::OverTcp,
     tunnel_registry::{CloseCause, HealthChange, Tunnel, TunnelGuard},
 };
 

@@ -2,12 +2,12 @@
 
 use std::{fmt, io, net::SocketAddr, sync::Arc, time::Duration};
 
+use proxy_base::local_error;
 use router_core::{room::RoomKey, shard::ShardId};
 use tokio::time::sleep;
 
 use super::Attempts;
 use crate::{
-    local_error,
     request::{ProxyState, http1::refusal::Refusal},
     routing::{PinOutcome, Routed, Routing},
     shards::connect::{ConnectError, Connector, ShardStream, Timeouts},

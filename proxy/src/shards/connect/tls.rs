@@ -10,6 +10,7 @@ use std::{
 };
 
 use parking_lot::Mutex;
+use proxy_base::stream::OverTcp;
 use proxy_config::shard_tls::ClientTls;
 use rustls::{ClientConfig, client::Resumption, pki_types::ServerName};
 use tokio::{
@@ -19,7 +20,6 @@ use tokio::{
 use tokio_rustls::{TlsConnector, client::TlsStream};
 
 use super::{queue::Queue, sessions::Sessions};
-use crate::stream::OverTcp;
 
 /// Maximum number of addresses with a session cache. Addresses change as pods are replaced, so the caches are cleared
 /// at this limit.

@@ -1,7 +1,8 @@
 //! Parses the head of a response.
 
+use proxy_base::framing::{chunks::ChunkScanner, response_body::ResponseBody};
+
 use super::HttpError;
-use crate::framing::{chunks::ChunkScanner, response_body::ResponseBody};
 
 /// Maximum size of a response head.
 const MAX_HEAD: usize = 16 * 1_024;

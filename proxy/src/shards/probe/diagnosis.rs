@@ -7,18 +7,18 @@
 mod advice;
 mod trial;
 
-use crate::local_error;
 use std::{io, net::SocketAddr, time::Duration};
 
+use proxy_base::local_error;
 use router_core::{registry::ShardInput, shard::ShardName};
 use tokio::{
     sync::{mpsc, watch},
     time::timeout,
 };
+use trial::Trial;
 
 use super::{Check, ProbeError};
 use crate::shards::connect::Transport;
-use trial::Trial;
 
 /// The path that the diagnosis requests. Clients depend on it, whereas a shard may treat the checked path specially.
 const BOSH_PATH: &str = "/http-bind";

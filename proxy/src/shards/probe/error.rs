@@ -1,9 +1,11 @@
 //! Errors of health checks.
 
-use crate::{local_error, metrics::CheckFailure, shards::http::HttpError};
 use std::{io, time::Duration};
 
+use proxy_base::{local_error, metrics::CheckFailure};
 use router_core::{agent_check::AgentCheckError, registry::Sign};
+
+use crate::shards::http::HttpError;
 
 /// Reason why a health check failed. The admin API shows the message as the reason why a shard is down.
 #[derive(Debug, thiserror::Error)]

@@ -7,6 +7,7 @@ use std::{collections::BTreeSet, net::SocketAddr, time::Duration};
 
 use futures_util::{FutureExt, StreamExt, stream::FuturesUnordered};
 use http::Method;
+use proxy_base::local_error::{self, LocalError};
 use proxy_config::HttpProbe;
 use router_core::{registry::MAX_SILENCE, shard::ShardName};
 use tokio::time::{Instant, timeout, timeout_at};
@@ -15,12 +16,9 @@ use super::{
     ProbeError, agent,
     check::{Check, Success},
 };
-use crate::{
-    local_error::{self, LocalError},
-    shards::{
-        connect::Connector,
-        http::{Connection, FORWARDED_PROTO, Request},
-    },
+use crate::shards::{
+    connect::Connector,
+    http::{Connection, FORWARDED_PROTO, Request},
 };
 
 /// Maximum time by which a timer may fire late. A longer delay shows that the proxy itself was stalled, so the timeout

@@ -1,13 +1,13 @@
 //! Describes the effect of moving meetings to another shard: whether they keep their protection (password, lobby,
 //! moderation and roles), and how their participants rejoin.
 
+use proxy_base::prediction::Scenario;
 use router_core::{room::RoomKey, shard::ShardName, shard_set::Shard};
 
 use super::Consequences;
 use crate::{
     admin::AdminState,
     findings::Forecast,
-    prediction::Scenario,
     shard_module::{Loss, Status},
 };
 

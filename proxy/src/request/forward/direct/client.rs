@@ -3,16 +3,13 @@
 use std::{io::IoSlice, mem, time::Duration};
 
 use bytes::{Buf, Bytes, BytesMut};
+use proxy_base::{socket_options, stream::MIN_UNCOPIED};
 use tokio::{net::TcpStream, time::sleep};
 
-use crate::{
-    request::{
-        forward::response::ResponseHead,
-        http1::{chunks::MalformedChunk, client::ClientStream, response_body::ResponseBody},
-        http2::{Responder, SendError},
-    },
-    socket_options,
-    stream::MIN_UNCOPIED,
+use crate::request::{
+    forward::response::ResponseHead,
+    http1::{chunks::MalformedChunk, client::ClientStream, response_body::ResponseBody},
+    http2::{Responder, SendError},
 };
 
 /// The receiver of a response. The methods that send `data` may take it or leave it in place.

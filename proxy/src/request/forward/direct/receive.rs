@@ -7,6 +7,10 @@ use std::{
 };
 
 use bytes::BytesMut;
+use proxy_base::{
+    socket_options,
+    stream::{OverTcp, poll_read_large},
+};
 use tokio::{
     io::AsyncWriteExt,
     time::{error::Elapsed, timeout},
@@ -23,8 +27,6 @@ use crate::{
         limits::{Reservation, TRANSFER_BYTES},
     },
     shards::connect::ShardStream,
-    socket_options,
-    stream::{OverTcp, poll_read_large},
 };
 
 impl Direct<'_> {

@@ -12,6 +12,7 @@ use pingora::{
     prelude::*,
     protocols::l4::{socket::SocketAddr as PingoraAddr, stream::Stream, virt::VirtualSocketStream},
 };
+use proxy_base::{socket_options, stream::OverTcp};
 use tokio::io::BufWriter;
 
 use super::socket::{LentSocket, NewSession, Upstream};
@@ -19,8 +20,6 @@ use crate::{
     request::{ProxyState, forward::context::RequestContext, upstream},
     routing::PinOutcome,
     shards::connect::ShardStream,
-    socket_options,
-    stream::OverTcp,
 };
 
 /// Size of the buffer that joins pingora's small writes, such as a chunk and its framing, into one segment.

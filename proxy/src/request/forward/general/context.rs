@@ -3,10 +3,10 @@
 use std::{io, sync::Arc, time::Instant};
 
 use pingora::{Error, ErrorSource};
+use proxy_base::metrics::FrontRefusal;
 use tokio::sync::oneshot;
 
 use super::connector::Lease;
-use crate::metrics::FrontRefusal;
 use crate::request::{
     access_log::Served,
     forward::context::{Failed, RequestContext},

@@ -19,6 +19,7 @@ use pingora::{
     protocols::Digest,
     proxy::{FailToProxy, ProxyWarnLogContext},
 };
+use proxy_base::metrics::RequestOutcome;
 use tokio::{sync::watch, time::timeout};
 
 use super::{
@@ -26,19 +27,19 @@ use super::{
     context::{Context, HookContext},
     responses,
 };
-use crate::{
-    metrics::RequestOutcome,
-    request::{
-        ProxyState,
-        access_log::Served,
-        forward::context::RequestContext,
-        http1::{
-            forwarded, linger::LINGER_TIMEOUT, refusal::Refusal, response::is_same_name, upstream_head,
-            upstream_head::SHARD_HEADER,
-        },
-        info, upstream,
-        upstream::Attempts,
+use crate::request::{
+    ProxyState,
+    access_log::Served,
+    forward::context::RequestContext,
+    http1::{
+        forwarded,
+        linger::LINGER_TIMEOUT,
+        refusal::Refusal,
+        response::is_same_name,
+        upstream_head::{self, SHARD_HEADER},
     },
+    info,
+    upstream::{self, Attempts},
 };
 
 /// Implements pingora's `ProxyHttp` callbacks with the proxy's routing, retries and logging.

@@ -8,19 +8,17 @@ use std::future::{pending, poll_fn};
 
 use bytes::BytesMut;
 use pingora::protocols::http::ServerSession;
+use proxy_base::stream::poll_read_into;
 use tokio::io::{AsyncReadExt, AsyncWriteExt, DuplexStream, ReadHalf, WriteHalf};
 
 use super::General;
-use crate::{
-    request::{
-        forward::{
-            context::RequestContext,
-            response::{self, ResponseOptions},
-        },
-        http1::refusal::Refusal,
-        http2::{RequestBody, Responder, SendError},
+use crate::request::{
+    forward::{
+        context::RequestContext,
+        response::{self, ResponseOptions},
     },
-    stream::poll_read_into,
+    http1::refusal::Refusal,
+    http2::{RequestBody, Responder, SendError},
 };
 
 /// Capacity of the pipe in each direction: one DATA frame.

@@ -13,6 +13,10 @@ use bytes::BytesMut;
 use futures_util::{FutureExt, future::BoxFuture};
 use parking_lot::Mutex;
 use pingora::protocols::l4::virt::{VirtualSockOpt, VirtualSocket};
+use proxy_base::{
+    socket_options,
+    stream::{OverTcp, SCRATCH_SIZE, poll_read_into},
+};
 use router_core::shard::ShardId;
 use tokio::{
     io::{AsyncRead, AsyncWrite, BufWriter, ReadBuf},
@@ -28,8 +32,6 @@ use crate::{
     },
     routing::Routing,
     shards::connect::ShardStream,
-    socket_options,
-    stream::{OverTcp, SCRATCH_SIZE, poll_read_into},
 };
 
 /// Size of a read while buffers are scarce. It is small because pingora queues the data of up to eleven reads for a

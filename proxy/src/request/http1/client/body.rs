@@ -20,7 +20,7 @@ impl From<Framing> for Body {
     fn from(framing: Framing) -> Self {
         match framing {
             Framing::Length(length) => Self::Length(length),
-            Framing::Chunked => Self::Chunked(ChunkScanner::new()),
+            Framing::Chunked => Self::Chunked(ChunkScanner::for_request()),
         }
     }
 }

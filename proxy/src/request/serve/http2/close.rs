@@ -3,15 +3,12 @@
 use std::{future::poll_fn, task::Poll, time::Duration};
 
 use futures_util::StreamExt;
+use proxy_base::{socket_options, stream::OverTcp};
 
 use super::Connection;
-use crate::{
-    request::{
-        http1::linger::{Linger, log_undelivered},
-        limits::Reservation,
-    },
-    socket_options,
-    stream::OverTcp,
+use crate::request::{
+    http1::linger::{Linger, log_undelivered},
+    limits::Reservation,
 };
 
 /// Number of delivered bytes from which a connection waits for the client to close first. At this amount, half of the

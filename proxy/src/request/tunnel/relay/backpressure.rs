@@ -2,8 +2,10 @@
 
 use std::task::{Context, Poll};
 
+use proxy_base::{socket_options, stream::OverTcp};
+
 use super::{Relay, TunnelEnd};
-use crate::{request::limits::Reservation, socket_options, stream::OverTcp};
+use crate::request::limits::Reservation;
 
 impl<C: OverTcp, S: OverTcp> Relay<C, S> {
     /// Updates the tunnel's reservation after [`Self::poll`] has returned `polled`. The tunnel ends if its data does

@@ -7,6 +7,7 @@ use std::{
     time::Duration,
 };
 
+use proxy_base::{socket_options, stream::OverTcp};
 use tokio::{
     io::{AsyncRead, AsyncWrite},
     net::TcpStream,
@@ -22,8 +23,6 @@ use crate::{
         meetings::LostSession,
         tunnel::frames::{CLIENT_STREAM_END, STREAM_ERROR, close_frame},
     },
-    socket_options,
-    stream::OverTcp,
     tunnel_registry::{CloseCause, HealthChange, Tunnel},
 };
 

@@ -1,5 +1,6 @@
 use std::{future::poll_fn, sync::Arc, time::Duration};
 
+use proxy_base::stream::SCRATCH_SIZE as BUFFER;
 use rand::{RngExt, SeedableRng, rngs::StdRng};
 use router_core::shard::ShardId;
 use tokio::{
@@ -16,7 +17,6 @@ use crate::{
         meetings::LostSession,
         tunnel::frames::{STREAM_ERROR, close_frame, text_frame},
     },
-    stream::SCRATCH_SIZE as BUFFER,
     tunnel_registry::{HealthChange, Tunnels},
 };
 

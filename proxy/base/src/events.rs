@@ -1,0 +1,294 @@
+//! Recent events for operators, shown on the status page and at `/v1/events`. The logs keep a complete and longer
+//! record.
+//!
+//! Events are stored in a bounded ring buffer. High-volume events, such as room moves after a shard failure, are
+//! counted and summarised once a second.
+
+use std::{
+    collections::{BTreeMap, VecDeque},
+    sync::Arc,
+};
+
+use parking_lot::{Mutex, MutexGuard};
+use router_core::{
+    registry::ShardEvent,
+    shard::{ShardName, ShardState},
+};
+use serde::Serialize;
+
+use crate::clock::Clock;
+
+/// Number of events retained.
+const MAX_EVENTS: usize = 256;
+/// Maximum number of (source, destination) shard pairs whose room moves are counted separately. Moves between any
+/// further pairs share one counter.
+const MAX_PAIRS: usize = 64;
+/// Maximum length of an event's text in characters. The text can include untrusted reasons from shard agents.
+const MAX_TEXT_CHARS: usize = 300;
+
+/// Severity of an event.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "lowercase")]
+pub enum Severity {
+    /// A component has recovered.
+    Good,
+    /// Informational.
+    Info,
+    /// Participants had to rejoin, or may have to.
+    Warn,
+    /// A component is out of service.
+    Bad,
+}
+
+/// Category of an event.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "lowercase")]
+pub enum Category {
+    /// A shard and its state.
+    Shard,
+    /// An operator action.
+    Order,
+    /// Rooms that moved.
+    Move,
+    /// Rooms that were split across two shards.
+    Heal,
+    /// Another replica.
+    Member,
+    /// This process.
+    Proxy,
+}
+
+/// A recorded event.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+pub struct Event {
+    /// The event's time in milliseconds, or the previous ID plus one if that is greater. IDs therefore increase across
+    /// restarts, and a polling client misses no event.
+    pub id: u64,
+    /// Unix time in milliseconds.
+    pub(crate) at_ms: u64,
+    pub(crate) about: Category,
+    pub(crate) weight: Severity,
+    /// The shard that the event concerns, if any.
+    pub(crate) shard: Option<ShardName>,
+    pub(crate) text: String,
+}
+
+/// The event log. Clones refer to the same log.
+#[derive(Clone)]
+pub struct Events {
+    clock: Clock,
+    ring: Arc<Mutex<Ring>>,
+}
+
+#[derive(Default)]
+struct Ring {
+    last: u64,
+    events: VecDeque<Event>,
+    pending: PendingCounts,
+}
+
+/// Counts accumulated since the last flush.
+#[derive(Default)]
+struct PendingCounts {
+    /// Number of moved rooms by the description of their source, destination and cause.
+    moves: BTreeMap<String, u64>,
+    contested: u64,
+    settled: u64,
+    healed_tunnels: u64,
+}
+
+impl Events {
+    /// Creates an empty event log.
+    #[must_use]
+    pub fn new(clock: Clock) -> Self {
+        Self { clock, ring: Arc::default() }
+    }
+
+    /// Records an event.
+    #[doc(hidden)]
+    pub fn record(&self, category: Category, severity: Severity, shard: Option<&ShardName>, text: impl Into<String>) {
+        let at_ms = self.clock.now().0;
+        self.ring().push(at_ms, category, severity, shard.cloned(), text.into());
+    }
+
+    /// Records an event for each shard change.
+    #[doc(hidden)]
+    pub fn shards(&self, events: &[ShardEvent]) {
+        for event in events {
+            let (severity, shard, text) = describe(event);
+            self.record(Category::Shard, severity, Some(shard), text);
+        }
+    }
+
+    /// Counts a room that moved.
+    #[doc(hidden)]
+    pub fn moved(&self, from: &str, to: &str, cause: &str) {
+        let mut ring = self.ring();
+        let moves = &mut ring.pending.moves;
+
+        let mut route = format!("from {from} to {to} ({cause})");
+        if moves.len() >= MAX_PAIRS && !moves.contains_key(&route) {
+            route = "from several shards to others".into();
+        }
+        *moves.entry(route).or_default() += 1;
+    }
+
+    /// Counts a room that was found on two shards.
+    #[doc(hidden)]
+    pub fn contested(&self) {
+        self.ring().pending.contested += 1;
+    }
+
+    /// Counts a split room that has been resolved to one shard.
+    #[doc(hidden)]
+    pub fn settled(&self) {
+        self.ring().pending.settled += 1;
+    }
+
+    /// Counts tunnels that were closed because their room is on another shard.
+    #[doc(hidden)]
+    pub fn healed(&self, tunnels: usize) {
+        self.ring().pending.healed_tunnels += tunnels as u64;
+    }
+
+    /// Records summary events for the accumulated counts. Call this about once a second.
+    #[doc(hidden)]
+    pub fn flush(&self) {
+        let at_ms = self.clock.now().0;
+        let mut ring = self.ring();
+        let pending = std::mem::take(&mut ring.pending);
+
+        for (route, n) in pending.moves {
+            ring.push(at_ms, Category::Move, Severity::Warn, None, format!("{} moved {route}", rooms(n)));
+        }
+
+        if pending.contested > 0 {
+            let text = format!("{} found on two shards; counting participants on each", rooms(pending.contested));
+            ring.push(at_ms, Category::Heal, Severity::Bad, None, text);
+        }
+
+        if pending.settled > 0 {
+            let text = format!("{} no longer split across two shards", rooms(pending.settled));
+            ring.push(at_ms, Category::Heal, Severity::Good, None, text);
+        }
+
+        if pending.healed_tunnels > 0 {
+            let n = pending.healed_tunnels;
+            let participants = if n == 1 { "1 participant".into() } else { format!("{n} participants") };
+            let text = format!("{participants} disconnected to rejoin on their room's current shard");
+            ring.push(at_ms, Category::Heal, Severity::Warn, None, text);
+        }
+    }
+
+    /// Returns the retained events with an ID greater than `id`, oldest first.
+    #[doc(hidden)]
+    pub fn after(&self, id: u64) -> Vec<Event> {
+        self.ring().events.iter().filter(|event| event.id > id).cloned().collect()
+    }
+
+    fn ring(&self) -> MutexGuard<'_, Ring> {
+        self.ring.lock()
+    }
+}
+
+impl Ring {
+    fn push(&mut self, at_ms: u64, category: Category, severity: Severity, shard: Option<ShardName>, text: String) {
+        self.last = at_ms.max(self.last + 1);
+        if self.events.len() == MAX_EVENTS {
+            self.events.pop_front();
+        }
+
+        let text = match text.char_indices().nth(MAX_TEXT_CHARS) {
+            Some((end, _)) => format!("{}…", &text[..end]),
+            None => text,
+        };
+        self.events.push_back(Event { id: self.last, at_ms, about: category, weight: severity, shard, text });
+    }
+}
+
+fn rooms(n: u64) -> String {
+    if n == 1 { "1 room".into() } else { format!("{n} rooms") }
+}
+
+fn describe(event: &ShardEvent) -> (Severity, &ShardName, String) {
+    match event {
+        ShardEvent::Added(shard) => (Severity::Info, shard, format!("{shard} was added")),
+        ShardEvent::Gone(shard) => (Severity::Bad, shard, format!("{shard} was removed")),
+        ShardEvent::Changed { shard, from, to, why } => {
+            let severity = match to {
+                ShardState::Ready => Severity::Good,
+                ShardState::Draining => Severity::Warn,
+                ShardState::Down => Severity::Bad,
+            };
+            (severity, shard, format!("{shard} changed from {} to {}: {why}", from.as_str(), to.as_str()))
+        }
+        ShardEvent::Readdressed(shard) => (Severity::Info, shard, format!("{shard} changed its addresses")),
+        ShardEvent::Reweighted { shard, from, to } => {
+            let [to, from] = [to, from].map(|hundredths| f64::from(*hundredths) / 100.0);
+            (Severity::Info, shard, format!("{shard} changed weight from {from} to {to}"))
+        }
+        ShardEvent::Refused { shard, why } => (Severity::Warn, shard, format!("{shard} refused: {why}")),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use router_core::time::Timestamp;
+
+    use super::*;
+
+    fn events() -> Events {
+        Events::new(Clock::starting_at(Timestamp(1_000)))
+    }
+
+    fn texts(events: &Events) -> Vec<String> {
+        events.after(0).iter().map(|event| event.text.clone()).collect()
+    }
+
+    #[test]
+    fn ring_drops_oldest_events_and_keeps_ids() {
+        let events = events();
+        for n in 0..MAX_EVENTS + 10 {
+            events.record(Category::Proxy, Severity::Info, None, n.to_string());
+        }
+        let kept = events.after(0);
+        assert_eq!((kept.len(), kept[0].id, kept[0].text.as_str()), (MAX_EVENTS, 1_010, "10"));
+        assert_eq!(events.after(kept[MAX_EVENTS - 1].id - 1).len(), 1);
+    }
+
+    #[test]
+    fn ids_increase_across_restarts() {
+        let [before, after] = [1_000, 9_000].map(|started| Events::new(Clock::starting_at(Timestamp(started))));
+        for events in [&before, &after] {
+            events.record(Category::Proxy, Severity::Info, None, "serves");
+        }
+        assert_eq!(after.after(before.after(0)[0].id).len(), 1);
+    }
+
+    #[test]
+    fn moves_are_summarised_per_shard_pair() {
+        let events = events();
+        (0..1_000).for_each(|_| events.moved("a", "b", "down"));
+        events.moved("a", "c", "down");
+        assert_eq!(texts(&events), [""; 0]);
+        events.flush();
+        events.flush();
+        assert_eq!(texts(&events), ["1000 rooms moved from a to b (down)", "1 room moved from a to c (down)"]);
+        let last = events.after(0)[1].id;
+        for n in 0..1_000 {
+            events.moved("x", &n.to_string(), "down");
+        }
+        events.flush();
+        assert_eq!(events.after(last).len(), MAX_PAIRS + 1);
+        assert_eq!(texts(&events).last().map(String::as_str), Some("1 room moved from x to 9 (down)"));
+        assert!(texts(&events).iter().any(|text| text == "936 rooms moved from several shards to others"));
+    }
+
+    #[test]
+    fn long_text_is_truncated() {
+        let events = events();
+        events.record(Category::Shard, Severity::Bad, None, "ä".repeat(MAX_TEXT_CHARS + 1));
+        assert_eq!(texts(&events)[0].chars().count(), MAX_TEXT_CHARS + 1);
+        assert!(texts(&events)[0].ends_with('…'));
+    }
+}

@@ -1,4 +1,0 @@
-//! The framing of HTTP/1.1 bodies (RFC 9112 §6), for both requests and health checks.
-
-pub(crate) mod chunks;
-pub(crate) mod response_body;
