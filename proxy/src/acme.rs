@@ -2,7 +2,7 @@
 //!
 //! Each replica orders and stores its own certificates. The authority may connect to any replica, so each one also
 //! responds to the challenges of all others. An HTTP-01 response depends only on the request and the account key. A
-//! TLS-ALPN-01 challenge must first be shared through [`crate::replicas::challenges`].
+//! TLS-ALPN-01 challenge must first be shared through [`proxy_routing::replicas::challenges`].
 
 mod account;
 mod domain;

@@ -38,6 +38,11 @@ use parking_lot::Mutex;
 pub use proxy_base::readiness::Readiness;
 use proxy_base::{liveness::TASKS, metrics};
 use proxy_config::{Config, Extensions};
+use proxy_routing::{
+    routing::Routing,
+    shards::{connect::Connector, updates::ShardUpdates},
+    snapshot::{OverrideStore, SnapshotWriter},
+};
 use tokio::{
     net::TcpListener,
     sync::{Semaphore, mpsc},
@@ -57,10 +62,7 @@ use crate::{
     haproxy::HaproxyHandle,
     media::{MediaMetrics, View},
     meeting_check::MeetingCheck,
-    routing::Routing,
     shard_module::Modules,
-    shards::{connect::Connector, updates::ShardUpdates},
-    snapshot::{OverrideStore, SnapshotWriter},
 };
 
 /// Maximum size of a request body. Bodies contain only a shard name or a weight.

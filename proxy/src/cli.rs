@@ -13,14 +13,14 @@ use std::{
 };
 
 use clap::{Args, CommandFactory, Parser, Subcommand};
+use proxy_base::log::StderrWriter;
+use proxy_config::{Advertise, Checked, Config, ConfigErrors, Extensions, Loaded, Login, report_warnings};
+use proxy_routing::snapshot;
 
 use self::ctl::{Connection, Ctl};
 #[doc(hidden)]
 pub use crate::app::Start;
-use proxy_base::log::StderrWriter;
-use proxy_config::{Advertise, Checked, Config, ConfigErrors, Extensions, Loaded, Login, report_warnings};
-
-use crate::{app, snapshot, upgrade};
+use crate::{app, upgrade};
 
 /// `EX_USAGE` of sysexits.h: the command line or the configuration is invalid, so a restart will not help.
 pub const EXIT_USAGE: u8 = 64;

@@ -29,19 +29,19 @@ fuzz_targets! {
     /// Fuzzes the parser for a shard's response on the direct forwarding path.
     answer = crate::request::forward::direct::fuzzing::answer;
     /// Fuzzes the parser for a shard's response to a health check.
-    probe_answer = crate::shards::http::fuzzing::http;
+    probe_answer = proxy_routing::shards::http::fuzzing::http;
     /// Fuzzes the decoder for mesh frames between replicas.
-    mesh_frames = crate::replicas::mesh::fuzzing::frames;
+    mesh_frames = proxy_routing::replicas::mesh::fuzzing::frames;
     /// Fuzzes the decoder for mesh hello and verdict messages.
-    mesh_hello = crate::replicas::mesh::fuzzing::hello;
+    mesh_hello = proxy_routing::replicas::mesh::fuzzing::hello;
     /// Fuzzes the mesh handshake with an unauthenticated peer.
-    mesh_handshake = crate::replicas::mesh::fuzzing::handshake;
+    mesh_handshake = proxy_routing::replicas::mesh::fuzzing::handshake;
     /// Fuzzes the parser for HAProxy's peer hello.
     haproxy_hello = crate::haproxy::fuzzing::hello;
     /// Fuzzes the decoder for HAProxy's stick table messages.
     haproxy_messages = crate::haproxy::fuzzing::messages;
     /// Fuzzes the snapshot file reader.
-    snapshot = crate::snapshot::fuzzing::file;
+    snapshot = proxy_routing::snapshot::fuzzing::file;
 }
 
 #[cfg(test)]

@@ -23,6 +23,7 @@ use std::{net::SocketAddr, sync::Arc, time::Duration};
 use dashmap::DashMap;
 use proxy_base::clock::Clock;
 use proxy_config::{Haproxy, HaproxyKey};
+use proxy_routing::{moves::Moves, replicas::ClusterHandle, routing::PinListener};
 use router_core::{
     pin::DeciderId,
     room::{KeyHasher, RoomKey, RoomName},
@@ -38,7 +39,6 @@ use tokio::{
 
 use self::metrics::PeeringMetrics;
 pub(crate) use crate::haproxy::table::UpdateOutcome;
-use crate::{moves::Moves, replicas::ClusterHandle, routing::PinListener};
 
 /// Capacity of the queue that notifies the peering task of routed requests, which may have to be reported to HAProxy.
 /// When the queue is full, notifications are dropped and counted.

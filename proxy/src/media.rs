@@ -13,6 +13,7 @@ use std::{io, net::UdpSocket, sync::Arc, time::Duration};
 
 use proxy_base::{clock::Clock, liveness::TASKS, metrics::Metrics, readiness::Readiness};
 use proxy_config::Media;
+use proxy_routing::shards::discovery::DiscoveryEvents;
 use router_core::media::Flows;
 use tokio::{
     sync::watch,
@@ -26,7 +27,6 @@ use self::{
     relay::{Relay, Threads},
     state::StateFile,
 };
-use crate::shards::discovery::DiscoveryEvents;
 
 const SWEEP_INTERVAL: Duration = Duration::from_millis(250);
 /// Interval between attempts to bind the port while the previous process releases it. No media is relayed meanwhile.

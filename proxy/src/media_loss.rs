@@ -6,6 +6,7 @@
 use std::{collections::BTreeSet, time::Duration};
 
 use http::HeaderValue;
+use proxy_routing::{replicas::sessions::SessionKey, routing::Routing};
 use router_core::{
     preference::Releases,
     room::{RoomKey, RoomName},
@@ -14,12 +15,10 @@ use router_core::{
 
 use crate::{
     meetings::Meetings,
-    replicas::sessions::SessionKey,
     request::{
         http1::response::{LocalResponse, PLAIN_TEXT},
         info::RequestInfo,
     },
-    routing::Routing,
 };
 
 /// Minimum interval at which a participant's report is sent to the other replicas.

@@ -29,6 +29,7 @@ use std::{
 use arc_swap::{ArcSwap, ArcSwapOption};
 use parking_lot::Mutex;
 use proxy_config::{Config, Extensions, Jitsi};
+use proxy_routing::routing::Routing;
 use router_core::{shard::ShardName, shard_set::Fitness};
 use tokio::{
     sync::{Notify, watch},
@@ -49,7 +50,6 @@ pub(crate) use self::{
     survey::{Survey, SurveyError},
 };
 use self::{audit::Verification, carried::CarriedCheck, observation::Observation};
-use crate::routing::Routing;
 
 /// The state of the meeting check for all shards.
 #[derive(Default)]

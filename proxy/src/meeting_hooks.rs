@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use futures_util::future::BoxFuture;
+use proxy_routing::routing::Routed;
 use router_core::{
     preference::Releases,
     room::{RoomKey, RoomName},
@@ -17,7 +18,6 @@ use crate::{
         info::RequestInfo,
         meetings::{MeetingHooks, XmppHooks},
     },
-    routing::Routed,
     xmpp::{self, XmppSession},
 };
 

@@ -2,7 +2,9 @@
 
 use std::sync::Arc;
 
-use crate::{meeting_check::MeetingCheck, routing::Routing, shard_module::Modules, shards::probe::FailureReports};
+use proxy_routing::{routing::Routing, shards::probe::FailureReports};
+
+use crate::{meeting_check::MeetingCheck, shard_module::Modules};
 
 /// The handles that requests and XMPP sessions need. There is one instance per process.
 pub(crate) struct Meetings {

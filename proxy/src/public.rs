@@ -18,3 +18,38 @@ pub mod metrics {
         Success, TunnelOutcome, Wished, probe_name,
     };
 }
+
+/// Service discovery: the tasks that find the shards.
+pub mod discovery {
+    pub use proxy_routing::shards::discovery::{
+        Discovery, DiscoveryError, DiscoveryEvent, DiscoveryEvents, DiscoveryHandle, FIXED_SOURCE, source_names,
+    };
+}
+
+/// The encrypted connections between replicas.
+pub mod mesh {
+    pub use proxy_routing::replicas::mesh::{
+        AdvertiseError, Counters, Direction, KeyError, Keys, LaneBounds, Limits, LinkInfo, MAX_BULK_BYTES, MAX_LINKS,
+        MAX_URGENT_BYTES, Mesh, MeshConfig, MeshEvent, MeshHandle, MeshKey, Outcome, Sent, Side,
+    };
+}
+
+#[doc(hidden)]
+pub mod probe {
+    pub use proxy_routing::shards::probe::compat::{ProbeError, ProbeEvent, ProbeEvents, Prober, ProberHandle};
+}
+
+/// The file in which pins survive a restart.
+pub mod snapshot {
+    pub use proxy_routing::snapshot::{
+        Decoder, Encoder, FormatError, Header, LoadError, Restore, Sealing, SnapshotWriter, VERSION, Written, restore,
+    };
+}
+
+#[doc(hidden)]
+pub mod server {
+    pub use crate::cli::run_server as run;
+}
+
+#[doc(hidden)]
+pub use haproxy_import::compat as import;

@@ -32,6 +32,7 @@ use proxy_base::{
     log::LogThrottle,
 };
 use proxy_config::{Config, Extensions};
+use proxy_routing::routing::Routing;
 use router_core::{
     room::RoomKey,
     router::Route,
@@ -56,7 +57,6 @@ use self::{
     rules::{Evidence, Rules},
     store::Store,
 };
-use crate::routing::Routing;
 
 /// What a module has last reported about its shard.
 #[derive(Debug)]
@@ -325,11 +325,11 @@ impl Modules {
 
 #[cfg(test)]
 mod tests {
+    use proxy_routing::fixtures;
     use router_core::room::RoomName;
     use serde_json::json;
 
     use super::*;
-    use crate::fixtures;
 
     #[tokio::test]
     async fn rules_count_only_from_the_shard_of_the_room_and_only_while_it_has_a_destination() {

@@ -15,6 +15,7 @@ use std::{io, sync::Arc, task::Context, time::Duration};
 
 use futures_util::future::BoxFuture;
 use proxy_base::prediction::{Prediction, Reason, Scenario};
+use proxy_routing::{routing::Routed, shards::connect::ShardStream, tunnel_registry::HealthChange};
 use router_core::{
     room::RoomKey,
     shard::{ShardId, ShardState},
@@ -38,9 +39,6 @@ use crate::{
         meetings::{LostSession, XmppHooks},
         tunnel::frames::FrameScanner,
     },
-    routing::Routed,
-    shards::connect::ShardStream,
-    tunnel_registry::HealthChange,
 };
 
 /// A filter for the tunnels also shows these messages.

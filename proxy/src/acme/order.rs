@@ -9,6 +9,10 @@ use instant_acme::{
 };
 use proxy_base::clock::Clock;
 use proxy_config::{AcmeChallenge, account_key::AccountKey};
+use proxy_routing::replicas::{
+    ClusterHandle,
+    challenges::{Challenge, Challenges},
+};
 use tokio::time::{Instant, sleep, timeout};
 
 use super::{
@@ -18,10 +22,6 @@ use super::{
     issued::{Issued, OTHER_KEY},
     schedule::Subject,
     settings::Settings,
-};
-use crate::replicas::{
-    ClusterHandle,
-    challenges::{Challenge, Challenges},
 };
 
 /// Time for which the authority may work on a validation or a certificate.

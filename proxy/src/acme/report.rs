@@ -10,14 +10,12 @@ use proxy_base::{
     metrics::{Counters, Success},
 };
 use proxy_config::account_key::AccountKey;
+use proxy_routing::replicas::{ClusterHandle, challenges::Challenges};
 
 use super::{domain::Domain, issued::Issued, schedule::History, store};
-use crate::{
-    replicas::{ClusterHandle, challenges::Challenges},
-    request::{
-        ProxyState,
-        tls::{Tls, cert_store::ManagedCertificate},
-    },
+use crate::request::{
+    ProxyState,
+    tls::{Tls, cert_store::ManagedCertificate},
 };
 
 /// The metrics `roompin_acme_*`.

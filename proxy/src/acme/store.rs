@@ -12,9 +12,9 @@ use proxy_config::{
     account_key::AccountKey,
     certificate::{self, CertificateError},
 };
+use proxy_routing::snapshot;
 
 use super::{domain::Domain, issued::Issued, schedule::History, settings::Settings};
-use crate::snapshot;
 
 /// The certificate and its key are stored twice, so that one damaged file does not lose them.
 const CERTIFICATE_FILES: [&str; 2] = ["certificate.pem", "certificate.backup.pem"];

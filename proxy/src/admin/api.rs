@@ -17,10 +17,9 @@ use axum::{
     http::{HeaderValue, Method, StatusCode, Uri, header},
     response::{IntoResponse, Response},
 };
+use proxy_routing::routing::overrides::OverrideError;
 use router_core::router::PinError;
 use serde_json::json;
-
-use crate::routing::overrides::OverrideError;
 
 /// An error response with the body `{"error": "…"}`.
 #[derive(Debug)]

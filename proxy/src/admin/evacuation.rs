@@ -9,6 +9,14 @@ use std::{collections::HashMap, sync::Arc, time::Duration};
 
 use parking_lot::Mutex;
 use proxy_base::events::{Category, Severity};
+use proxy_routing::{
+    replicas::ClusterHandle,
+    routing::Routing,
+    shards::{
+        connect::Connector,
+        updates::{ShardUpdates, is_in_service},
+    },
+};
 use rand::seq::SliceRandom;
 use router_core::{
     shard::{ShardName, ShardState},
@@ -21,15 +29,7 @@ use tokio::{
 };
 
 use self::backpressure::Backpressure;
-use crate::{
-    replicas::ClusterHandle,
-    routing::Routing,
-    shard_module::Modules,
-    shards::{
-        connect::Connector,
-        updates::{ShardUpdates, is_in_service},
-    },
-};
+use crate::shard_module::Modules;
 
 /// Participants per second that an evacuation moves by default.
 pub(super) const DEFAULT_RATE: u32 = 20;

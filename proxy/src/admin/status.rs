@@ -15,6 +15,7 @@ use proxy_base::{
     clock::Clock,
     metrics::{FrontRefusal, Label, Success},
 };
+use proxy_routing::replicas::reports::Setup;
 use router_core::{
     shard::{ShardName, ShardState},
     shard_set::{Shard, ShardSet},
@@ -25,7 +26,6 @@ use serde::{Deserialize, Serialize};
 use super::{AdminState, api::ApiError, check_view::CheckView, evacuation::runs_elsewhere, predict::Cached};
 use crate::{
     findings::{Evaluator, Facts, Losses, ProcessFacts, ReplicaFacts, Settings, ShardFacts, Verdict},
-    replicas::reports::Setup,
     shard_module::Attendance,
 };
 

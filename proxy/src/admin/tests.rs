@@ -9,6 +9,11 @@ mod shards;
 use std::{collections::HashMap, net::SocketAddr};
 
 use proxy_base::clock::Clock;
+use proxy_routing::{
+    fixtures::{self, name},
+    routing::decider::Decider,
+    tunnel_registry::{CloseCause, TunnelGuard, Tunnels},
+};
 use reqwest::{Method, RequestBuilder};
 use router_core::{
     room::{KeyHasher, RoomKey, RoomName},
@@ -24,11 +29,6 @@ use tokio::{
 };
 
 use super::*;
-use crate::{
-    fixtures::{self, name},
-    routing::decider::Decider,
-    tunnel_registry::{CloseCause, TunnelGuard, Tunnels},
-};
 
 struct Admin {
     address: SocketAddr,

@@ -65,13 +65,14 @@ mod tests {
     use std::sync::Arc;
 
     use proxy_base::readiness::Readiness;
+    use proxy_routing::fixtures;
     use tokio::{
         io::{AsyncReadExt, AsyncWriteExt},
         net::TcpStream,
     };
 
     use super::*;
-    use crate::{admin::AdminParts, fixtures};
+    use crate::admin::AdminParts;
 
     /// An old process without clients exits immediately, but must first serve the admin connections that it accepted.
     #[tokio::test]

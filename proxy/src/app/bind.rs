@@ -5,6 +5,11 @@ use std::{io, net::SocketAddr, sync::Arc, time::Duration};
 use anyhow::Context;
 use proxy_base::{clock::Clock, events::Events, metrics::Metrics};
 use proxy_config::{Config, secret};
+use proxy_routing::{
+    replicas::mesh::{Mesh, MeshConfig},
+    shards::updates,
+    snapshot::{self, OverrideStore, SnapshotWriter},
+};
 use router_core::{
     pin::DeciderId,
     replica::ReplicaId,
@@ -17,10 +22,7 @@ use super::Start;
 use crate::{
     acme,
     media::MediaPort,
-    replicas::mesh::{Mesh, MeshConfig},
     request::{tls::Tls, workers},
-    shards::updates,
-    snapshot::{self, OverrideStore, SnapshotWriter},
     upgrade::{hand_over::Snapshots, socket::UpgradeSocket, takeover::Takeover, wire::Role},
 };
 

@@ -5,22 +5,10 @@ use std::sync::{Arc, OnceLock};
 use anyhow::Context;
 use proxy_base::{liveness::TASKS, readiness::Readiness};
 use proxy_config::{Config, Extensions, secret, shard_tls::ClientTls};
-use tokio::{sync::mpsc, time::Instant};
-
-use super::{bind::Base, haproxy, housekeeping};
-use crate::{
-    admin::{AdminParts, AdminState},
-    findings::CertificateRow,
-    meeting_check::{Checker, MeetingCheck},
+use proxy_routing::{
     moves::Moves,
     replicas::{membership::Membership, sessions::SuspendedSessions},
-    request::{
-        ProxyState, list_reload,
-        tls::{Tls, cert_store::CertificateStatus},
-        workers::{self, Worker},
-    },
     routing::{Routing, decider::Decider},
-    shard_module::{Modules, follow_shards},
     shards::{
         activity::Activity,
         connect::Connector,
@@ -29,6 +17,20 @@ use crate::{
         updates::{self, ShardUpdates},
     },
     tunnel_registry::Tunnels,
+};
+use tokio::{sync::mpsc, time::Instant};
+
+use super::{bind::Base, haproxy, housekeeping};
+use crate::{
+    admin::{AdminParts, AdminState},
+    findings::CertificateRow,
+    meeting_check::{Checker, MeetingCheck},
+    request::{
+        ProxyState, list_reload,
+        tls::{Tls, cert_store::CertificateStatus},
+        workers::{self, Worker},
+    },
+    shard_module::{Modules, follow_shards},
 };
 
 /// Capacity of the shard input channel. When it is full, backpressure slows down health checks and discovery.

@@ -3,13 +3,13 @@
 use std::sync::Arc;
 
 use proxy_config::Config;
+use proxy_routing::routing::Routing;
 use router_core::pin::DeciderId;
 use tokio::net::TcpListener;
 
 use crate::{
     admin::AdminState,
     haproxy::{self, HaproxyParts, INITIAL_RESYNC_TIMEOUT, metrics::PeeringMetrics},
-    routing::Routing,
 };
 
 /// Name of the readiness condition that is pending until HAProxy's table arrives or the wait times out.

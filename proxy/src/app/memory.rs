@@ -6,7 +6,9 @@ use std::{
     path::{Path, PathBuf},
 };
 
-use crate::{request::limits::MemoryUse, tunnel_registry::older::OlderTunnels};
+use proxy_routing::tunnel_registry::older::OlderTunnels;
+
+use crate::request::limits::MemoryUse;
 
 /// Files with a cgroup's limits, for cgroup v2 and v1.
 const LIMIT_FILES: [&str; 3] = ["memory.max", "memory.high", "memory.limit_in_bytes"];

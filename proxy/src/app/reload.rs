@@ -10,18 +10,20 @@ use proxy_base::{
     log::LogHandle,
 };
 use proxy_config::{Checked, Config, Extensions, secret, shard_tls::ClientTls};
-
-use crate::{
-    acme::{self, Acme},
-    admin::{AdminState, RefusedReload},
-    media::MediaRouter,
+use proxy_routing::{
     replicas::{ClusterHandle, mesh::Keys},
-    request::{ProxyState, limits::Capacity, settings::Settings, tls::Tls},
     shards::{
         discovery::{DiscoveryHandle, source_names},
         probe::ProberHandle,
         updates::{ShardUpdates, registry_settings},
     },
+};
+
+use crate::{
+    acme::{self, Acme},
+    admin::{AdminState, RefusedReload},
+    media::MediaRouter,
+    request::{ProxyState, limits::Capacity, settings::Settings, tls::Tls},
 };
 
 /// Handles to the components that a reload updates.

@@ -11,6 +11,16 @@ use proxy_base::{
     readiness::Readiness,
 };
 use proxy_config::{Config, Extensions};
+use proxy_routing::{
+    moves::Moves,
+    replicas::{ClusterParts, membership::Membership, mesh::Mesh, metrics::ReplicaMetrics},
+    shards::{
+        discovery::DiscoveryHandle,
+        probe::{FailureReports, ProberHandle},
+        updates::{self, ShardUpdates},
+    },
+    tunnel_registry::Tunnels,
+};
 use router_core::{cluster::Node, pin::DeciderId};
 use tokio::{
     net::TcpListener,
@@ -33,8 +43,6 @@ use crate::{
     media::{MediaParts, MediaPort, MediaRouter},
     meeting_check::MeetingCheck,
     meetings::Meetings,
-    moves::Moves,
-    replicas::{ClusterParts, membership::Membership, mesh::Mesh, metrics::ReplicaMetrics},
     request::{
         ProxyState,
         forward::PingoraHooks,
@@ -45,12 +53,6 @@ use crate::{
         tls::Tls,
         workers::Worker,
     },
-    shards::{
-        discovery::DiscoveryHandle,
-        probe::{FailureReports, ProberHandle},
-        updates::{self, ShardUpdates},
-    },
-    tunnel_registry::Tunnels,
     upgrade::{hand_over::Snapshots, socket::UpgradeSocket, sockets::Sockets, state, takeover::Takeover},
 };
 

@@ -13,18 +13,20 @@ use proxy_base::{
     prediction::Prediction,
 };
 use proxy_config::{Config, Extensions, Jitsi, Route, RouteAction};
+use proxy_routing::{
+    replicas::{
+        mesh::Outcome,
+        reports::{PeerReport, Setup},
+    },
+    shards::discovery::source_names,
+};
 use router_core::{shard::ShardState, shard_set::Shard};
 use serde::Serialize;
 
 use super::incidents::{Condition, DETECTION_DELAY, Losses};
 use crate::{
     meeting_check::{Assessment, Audit, RejoinPolicy},
-    replicas::{
-        mesh::Outcome,
-        reports::{PeerReport, Setup},
-    },
     shard_module::{Attendance, Health, ShardReport, Status},
-    shards::discovery::source_names,
 };
 
 /// The shared settings that determine a request's room. If they differ between replicas, rooms split.

@@ -2,15 +2,16 @@
 
 use std::{collections::BTreeMap, time::Duration};
 
+use proxy_routing::replicas::{
+    mesh::Outcome,
+    reports::{CLOCK_TOLERANCE, Setup, ShardIdentity},
+};
+
 use super::{
     Facts, Finding,
     Severity::{Critical, Info, Warning},
     facts::ROOM_SETTINGS,
     list,
-};
-use crate::replicas::{
-    mesh::Outcome,
-    reports::{CLOCK_TOLERANCE, Setup, ShardIdentity},
 };
 
 /// Grace period in which replicas may disagree, because they restart, reload or discover a change one after another.

@@ -1,3 +1,4 @@
+use proxy_routing::{fixtures::name, replicas::mesh, snapshot};
 use router_core::{
     pin::{DeciderId, Pin},
     room::RoomKey,
@@ -5,7 +6,7 @@ use router_core::{
 };
 
 use super::ALL;
-use crate::{fixtures::name, haproxy, replicas::mesh, snapshot};
+use crate::haproxy;
 
 /// Generates seed inputs for Roompin's own formats. Seeds for external protocols do not change and are stored in
 /// `fuzz/corpus`.

@@ -279,8 +279,10 @@ async fn write_loop(
 
 #[cfg(test)]
 mod tests {
+    use proxy_routing::fixtures::sockets;
+
     use super::*;
-    use crate::{fixtures::sockets, haproxy::session::SharedDefinition};
+    use crate::haproxy::session::SharedDefinition;
 
     /// Returns why the connection closes when the peer sends `input` and then stays silent, or `None` if it stays open.
     async fn end(input: &[u8]) -> Option<CloseReason> {

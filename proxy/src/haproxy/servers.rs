@@ -113,13 +113,13 @@ fn shard_at(address: SocketAddr, shards: &ShardSet) -> Option<ShardName> {
 
 #[cfg(test)]
 mod tests {
+    use proxy_routing::fixtures::{self, NOW, name};
     use router_core::{
         registry::{Registry, RegistrySettings},
         shard::ShardSpec,
     };
 
     use super::*;
-    use crate::fixtures::{self, NOW, name};
 
     fn shards() -> Arc<ShardSet> {
         let mut registry = Registry::new(RegistrySettings::default());

@@ -11,6 +11,7 @@ use std::{
 
 use dashmap::DashMap;
 use proxy_base::liveness::TASKS;
+use proxy_routing::moves::Cause;
 use router_core::room::RoomKey;
 use tokio::{
     net::TcpListener,
@@ -27,10 +28,7 @@ use super::{
     table::{Effect, PeerTable, PeerTableConfig, UpdateOut, UpdateOutcome},
     unix_millis,
 };
-use crate::{
-    haproxy::connect::{self, Connector},
-    moves::Cause,
-};
+use crate::haproxy::connect::{self, Connector};
 
 /// Interval between sweeps. All entries are checked within ten seconds.
 const SWEEP_INTERVAL: Duration = Duration::from_millis(100);

@@ -8,6 +8,7 @@ use std::{collections::BTreeSet, sync::Arc};
 
 use proxy_base::{liveness::TASKS, readiness::Readiness};
 use proxy_config::Media;
+use proxy_routing::shards::discovery::DiscoveryEvents;
 use router_core::media::{BridgeName, Bridges};
 use tokio::{sync::mpsc, task::JoinSet, time::Instant};
 
@@ -16,7 +17,6 @@ use self::{
     polled::Reporter,
 };
 use super::{MediaMetrics, relay::SharedFlows};
-use crate::shards::discovery::DiscoveryEvents;
 
 fn source_name(field: &str, index: usize) -> Arc<str> {
     format!("media.bridges.{field}[{index}]").into()

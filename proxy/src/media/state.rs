@@ -137,7 +137,7 @@ mod tests {
     fn flows_of_earlier_releases_are_restored() {
         for path in testkit::repository::released("media.state") {
             let (flows, now) =
-                (Flows::new(Bounds { flows: 10, asking_per_source: 1 }), crate::fixtures::written_at(&path));
+                (Flows::new(Bounds { flows: 10, asking_per_source: 1 }), proxy_routing::fixtures::written_at(&path));
             assert_eq!(flows.restore(load(&path).unwrap(), now, |_, _, _| Ok(())), 1, "{}", path.display());
         }
     }

@@ -7,6 +7,10 @@ use std::{
 };
 
 use proxy_base::{liveness::TASKS, metrics::JoinOutcome};
+use proxy_routing::{
+    routing::Routing,
+    shards::{connect::Connector, updates::ShardUpdates},
+};
 use router_core::{
     shard::{ShardName, ShardState},
     shard_set::{Fitness, Shard},
@@ -25,11 +29,7 @@ use super::{
     inspector::Inspector,
     observation::Observation,
 };
-use crate::{
-    routing::Routing,
-    shard_module::Modules,
-    shards::{connect::Connector, updates::ShardUpdates},
-};
+use crate::shard_module::Modules;
 
 const LOG_TARGET: &str = "proxy::meeting_check";
 

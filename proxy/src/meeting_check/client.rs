@@ -7,6 +7,11 @@ use futures_util::{FutureExt, SinkExt, StreamExt};
 use http::{HeaderValue, Method, header};
 use proxy_base::local_error;
 use proxy_config::Jitsi;
+use proxy_routing::shards::{
+    connect::{Connector, ShardStream},
+    http::{Connection, Request, USER_AGENT},
+    probe::MAX_TIMER_DELAY,
+};
 use tokio::time::{Instant, timeout_at};
 use tokio_tungstenite::{
     WebSocketStream, client_async_with_config,
@@ -14,11 +19,6 @@ use tokio_tungstenite::{
 };
 
 use super::fault::Fault;
-use crate::shards::{
-    connect::{Connector, ShardStream},
-    http::{Connection, Request, USER_AGENT},
-    probe::MAX_TIMER_DELAY,
-};
 
 /// Timeout for one network operation, such as a connection attempt, an HTTP request or an XMPP exchange.
 pub(super) const TIMEOUT: Duration = Duration::from_secs(3);

@@ -12,6 +12,7 @@ use futures_util::FutureExt;
 use http::Method;
 use memchr::memmem;
 use proxy_config::{Login, defaults::BOSH_PATH};
+use proxy_routing::shards::http::FEED_HEADER;
 use router_core::{registry::MAX_SILENCE, shard::ShardName};
 use tokio::sync::Semaphore;
 
@@ -22,7 +23,6 @@ use super::{
     observation::{Access, Observation},
     site_config::SiteConfig,
 };
-use crate::shards::http::FEED_HEADER;
 
 /// Mean interval between inspections of a healthy shard. Each inspection opens a new XMPP session, because an existing
 /// one keeps working after nginx has reloaded a faulty configuration.

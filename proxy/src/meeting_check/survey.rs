@@ -4,6 +4,7 @@ use std::{net::SocketAddr, time::Instant};
 
 use http::Method;
 use proxy_config::Jitsi;
+use proxy_routing::shards::connect::Connector;
 
 use super::{
     Application, Fault, Obstacle, SiteConfig,
@@ -11,7 +12,6 @@ use super::{
     inspector::Inspector,
     observation::{Access, Observation},
 };
-use crate::shards::connect::Connector;
 
 /// What a shard has revealed about itself.
 #[derive(Clone, Debug)]

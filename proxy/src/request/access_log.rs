@@ -11,20 +11,18 @@ use std::{
 
 use proxy_base::log::access::{self, Line, TARGET};
 use proxy_config::AccessLog;
+use proxy_routing::routing::{PinOutcome, Routed};
 use router_core::{
     room::{self, Request, RoomKey, RoomName, Target},
     shard::ShardId,
 };
 
-use crate::{
-    request::{
-        ProxyState,
-        info::{GeneratedId, RequestInfo},
-        room_api::Api,
-        routes::HEALTH_CHECK_PATHS,
-        settings::Settings,
-    },
-    routing::{PinOutcome, Routed},
+use crate::request::{
+    ProxyState,
+    info::{GeneratedId, RequestInfo},
+    room_api::Api,
+    routes::HEALTH_CHECK_PATHS,
+    settings::Settings,
 };
 
 /// Maximum logged length of the host and of the user agent, in bytes.

@@ -6,6 +6,7 @@
 use std::time::Duration;
 
 use proxy_base::metrics::GaugeGuard;
+use proxy_routing::routing::{Location, RequestTarget, Routing};
 use router_core::{
     room::{RoomKey, Target},
     router::{Refusal, Route},
@@ -14,7 +15,6 @@ use router_core::{
 use tokio::time::{Instant, sleep};
 
 use super::settings::Settings;
-use crate::routing::{Location, RequestTarget, Routing};
 
 pub(crate) const POLL_INTERVAL: Duration = Duration::from_millis(100);
 /// Time for which a participant waits for its shard to restart if the room has nowhere else to go. It is enough for a

@@ -6,11 +6,9 @@ use proxy_base::{
     joining::{Failure, Subject},
     metrics::JoinOutcome,
 };
+use proxy_routing::routing::{PinOutcome, Routed};
 
-use crate::{
-    request::{ProxyState, info::RequestInfo},
-    routing::{PinOutcome, Routed},
-};
+use crate::request::{ProxyState, info::RequestInfo};
 
 /// Returns the hash by which the account tells rooms or addresses apart.
 pub(crate) fn party(value: impl Hash) -> u64 {

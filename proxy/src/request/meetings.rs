@@ -4,6 +4,7 @@ use std::{io, sync::Arc, task::Context, time::Duration};
 
 use futures_util::future::BoxFuture;
 use proxy_base::prediction::{Prediction, Scenario};
+use proxy_routing::{routing::Routed, shards::connect::ShardStream, tunnel_registry::HealthChange};
 use router_core::{
     preference::Releases,
     room::{RoomKey, RoomName},
@@ -15,7 +16,6 @@ use super::{
     info::RequestInfo,
     limits::Reservation,
 };
-use crate::{routing::Routed, shards::connect::ShardStream, tunnel_registry::HealthChange};
 
 /// What the request path asks about meetings. One instance serves all connections.
 pub(crate) trait MeetingHooks: Send + Sync {

@@ -9,10 +9,10 @@ use std::{
 
 use parking_lot::{Mutex, MutexGuard};
 use proxy_base::stream::OverTcp;
+use proxy_routing::shards::connect::{Connector, ShardStream};
 use router_core::shard::ShardId;
 
 use super::{http1::forwarded::ClientId, workers};
-use crate::shards::connect::{Connector, ShardStream};
 
 /// The connection pool, with one partition per worker. Workers do not share connections, because a socket's readiness
 /// events go to the worker that opened it.

@@ -20,6 +20,7 @@ use http::{HeaderName, HeaderValue};
 use ipnet::IpNet;
 use proxy_base::readiness::Readiness;
 use proxy_config::Config;
+use proxy_routing::routing::service::Service;
 
 use self::{
     lists::List,
@@ -35,7 +36,6 @@ use super::{
     },
     info::RequestInfo,
 };
-use crate::routing::service::Service;
 
 /// Paths that load balancers poll every few seconds over plain HTTP.
 pub(crate) const HEALTH_CHECK_PATHS: [&[u8]; 2] = [b"/about/health", b"/_health"];

@@ -8,6 +8,7 @@ use http::{HeaderName, HeaderValue};
 use ipnet::IpNet;
 use proxy_base::socket_options::LOST_PEER_TIMEOUT;
 use proxy_config::{AccessLog, Config, Extensions, Front, Jitsi, RouteAction, Tunnels, Upstream};
+use proxy_routing::routing::{RequestTarget, Routed};
 use router_core::{
     bans::Bans,
     preference::Rules,
@@ -20,7 +21,6 @@ use super::{
     room_api::DOCKER_DOMAIN,
     routes::{Reply, Routes, lists::List},
 };
-use crate::routing::{RequestTarget, Routed};
 
 /// Snapshot of the configuration for handling requests.
 #[derive(Debug)]

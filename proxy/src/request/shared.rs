@@ -7,6 +7,11 @@ use proxy_base::{
     metrics::{Metrics, RequestOutcome, ShardMetrics},
     readiness::Readiness,
 };
+use proxy_routing::{
+    routing::{NO_SHARD, PinOutcome, RequestTarget, Routed, Routing},
+    shards::{connect::Connector, probe::FailureReports},
+    tunnel_registry::Tunnels,
+};
 use router_core::{room::Target, router, shard::ShardId};
 
 use super::{
@@ -16,11 +21,6 @@ use super::{
     meetings::MeetingHooks,
     pool::Pool,
     settings::Settings,
-};
-use crate::{
-    routing::{NO_SHARD, PinOutcome, RequestTarget, Routed, Routing},
-    shards::{connect::Connector, probe::FailureReports},
-    tunnel_registry::Tunnels,
 };
 
 /// The proxy's state, shared by all connections of the process.

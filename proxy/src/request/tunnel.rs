@@ -22,6 +22,10 @@ use proxy_base::{
     socket_options,
     stream::OverTcp,
 };
+use proxy_routing::{
+    routing::{PinOutcome, Routed},
+    shards::connect::ShardStream,
+};
 use router_core::shard::ShardId;
 use tokio::{
     io::{AsyncReadExt, AsyncWriteExt},
@@ -36,20 +40,16 @@ use self::{
     session::Session,
 };
 use super::limits::{Reservation, TRANSFER_BYTES};
-use crate::{
-    request::{
-        ProxyState,
-        access_log::{self, EndedRequest, Served},
-        grace::{RESTART_TIMEOUT, wait_for_restart},
-        http1::{
-            client::ClientStream, forwarded::Origin, linger::close_gracefully, refusal::Refusal, response::set_headers,
-            response_body::ResponseBody, transport::Transport,
-        },
-        info::{GeneratedId, RequestInfo},
-        limits::ShardPermit,
+use crate::request::{
+    ProxyState,
+    access_log::{self, EndedRequest, Served},
+    grace::{RESTART_TIMEOUT, wait_for_restart},
+    http1::{
+        client::ClientStream, forwarded::Origin, linger::close_gracefully, refusal::Refusal, response::set_headers,
+        response_body::ResponseBody, transport::Transport,
     },
-    routing::{PinOutcome, Routed},
-    shards::connect::ShardStream,
+    info::{GeneratedId, RequestInfo},
+    limits::ShardPermit,
 };
 
 /// Timeout for writing the response head to the client. `front.write_timeout` applies if it is shorter.
@@ -341,8 +341,9 @@ async fn forward_rejection(
 mod tests {
     use std::io::ErrorKind;
 
+    use proxy_routing::fixtures::sockets;
+
     use super::*;
-    use crate::fixtures::sockets;
 
     #[tokio::test]
     async fn writing_101_times_out_if_client_never_reads() {

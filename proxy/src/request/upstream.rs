@@ -9,6 +9,11 @@ use std::{
 };
 
 use proxy_base::socket_options;
+use proxy_routing::{
+    routing::{PinOutcome, Routed, service::Service},
+    shards::connect::ShardStream,
+    tunnel_registry::HealthChange,
+};
 use tokio::{
     net::TcpStream,
     time::{sleep_until, timeout},
@@ -18,12 +23,7 @@ pub(crate) use self::{
     attempts::{Attempts, Next},
     connect::{Connect, Failure},
 };
-use crate::{
-    request::{ProxyState, http1::refusal::Refusal, limits::ShardPermit},
-    routing::{PinOutcome, Routed, service::Service},
-    shards::connect::ShardStream,
-    tunnel_registry::HealthChange,
-};
+use crate::request::{ProxyState, http1::refusal::Refusal, limits::ShardPermit};
 
 /// The `TCP_USER_TIMEOUT` of a tunnel while its shard fails its health checks. TCP keepalive is enabled for as long as
 /// the shard is down, so that the timeout also applies to idle tunnels.

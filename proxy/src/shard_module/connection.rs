@@ -4,15 +4,15 @@ use std::{fmt, net::SocketAddr, path::PathBuf, sync::Arc, time::Duration};
 
 use ::http::Method;
 use proxy_config::{Config, Jitsi, defaults::BOSH_PATH};
+use proxy_routing::shards::{
+    connect::Connector,
+    http::{self, FEED_HEADER, Request, ResponseHead},
+};
 use router_core::{registry::MAX_SILENCE, shard_set::Shard};
 use serde::Serialize;
 use tokio::time::{sleep, timeout};
 
 use super::protocol::{Page, Poll};
-use crate::shards::{
-    connect::Connector,
-    http::{self, FEED_HEADER, Request, ResponseHead},
-};
 
 const VERSION: &str = "1";
 /// Timeout for a response. A busy shard stays connected, so that rooms that move there keep their protection.

@@ -5,6 +5,7 @@ use std::{collections::HashSet, future::pending, sync::Arc, time::Duration};
 use arc_swap::ArcSwap;
 use proxy_base::liveness::TASKS;
 use proxy_config::ShardModule;
+use proxy_routing::shards::connect::Connector;
 use router_core::{shard::ShardName, shard_set::ShardSet};
 use tokio::{
     sync::watch,
@@ -17,7 +18,6 @@ use super::{
     connection::{Connection, Failure, Status},
     protocol::{Page, Poll},
 };
-use crate::shards::connect::Connector;
 
 /// Interval at which the key file is read, and the records are checked against the pins.
 const SWEEP_INTERVAL: Duration = Duration::from_secs(1);

@@ -3,10 +3,10 @@
 
 use std::time::Duration;
 
+use proxy_routing::{replicas::Member, routing::Routing};
 use router_core::{cluster::ReplicaState, time::Timestamp};
 
 use super::{Modules, Status, rules::RETRY_WINDOW};
-use crate::{replicas::Member, routing::Routing};
 
 /// The gaps are updated every second, so a longer pause shows that this process was frozen. A shorter one cannot hide a
 /// meeting that already has a lobby and a caller.

@@ -41,15 +41,15 @@ mod tests {
     use std::sync::Arc;
 
     use proxy_config::Jitsi;
+    use proxy_routing::{
+        fixtures::{self, name},
+        routing::Routing,
+    };
     use router_core::room::RoomKey;
     use serde_json::json;
 
     use super::*;
-    use crate::{
-        fixtures::{self, name},
-        routing::Routing,
-        shard_module::protocol::Answer,
-    };
+    use crate::shard_module::protocol::Answer;
 
     /// The shards `a` and `b` of a site below `/video`, and one room.
     struct Site {

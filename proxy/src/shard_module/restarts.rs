@@ -57,10 +57,10 @@ pub(super) fn operational_since(page: &Page, previous: Option<&ShardReport>, now
 mod tests {
     use std::sync::Arc;
 
+    use proxy_routing::fixtures::{self, name};
     use serde_json::{Value, json};
 
     use super::*;
-    use crate::fixtures::{self, name};
 
     #[tokio::test]
     async fn uptime_restarts_with_prosody_jicofo_and_the_last_bridge() {

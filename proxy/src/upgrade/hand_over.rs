@@ -4,6 +4,10 @@ use std::{io, sync::Arc, time::Duration};
 
 use anyhow::Context;
 use proxy_base::{carry::Owner, liveness::TASKS};
+use proxy_routing::{
+    replicas::membership::Membership,
+    snapshot::{OverrideStore, SnapshotWriter},
+};
 use tokio::{
     net::UnixStream,
     task::JoinHandle,
@@ -17,13 +21,7 @@ use super::{
     state,
     wire::{self, Message, Role},
 };
-use crate::{
-    admin::AdminState,
-    replicas::membership::Membership,
-    request::ProxyState,
-    snapshot::{OverrideStore, SnapshotWriter},
-    upgrade::sockets::Sockets,
-};
+use crate::{admin::AdminState, request::ProxyState, upgrade::sockets::Sockets};
 
 /// Timeout for the new process to become ready, which includes discovering its shards.
 const READY_TIMEOUT: Duration = Duration::from_secs(30);

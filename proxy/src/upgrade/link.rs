@@ -8,6 +8,14 @@ use std::{
 };
 
 use proxy_base::liveness::TASKS;
+use proxy_routing::{
+    routing::{
+        Routing,
+        decider::{PendingQuery, Query, QueryResult, Reply},
+    },
+    shards::activity::SlowShards,
+    tunnel_registry::older::{HeldRoom, RemoteClose},
+};
 use router_core::{
     room::RoomKey,
     shard::{ShardId, ShardName},
@@ -19,15 +27,7 @@ use tokio::{
 };
 
 use super::wire::{self, Frame, Message};
-use crate::{
-    request::ProxyState,
-    routing::{
-        Routing,
-        decider::{PendingQuery, Query, QueryResult, Reply},
-    },
-    shards::activity::SlowShards,
-    tunnel_registry::older::{HeldRoom, RemoteClose},
-};
+use crate::request::ProxyState;
 
 /// Interval between the old process's tunnel reports, which keep pins alive in the serving process.
 const REPORT_INTERVAL: Duration = Duration::from_secs(1);

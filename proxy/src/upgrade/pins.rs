@@ -7,6 +7,7 @@
 use std::io;
 
 use proxy_base::clock::Clock;
+use proxy_routing::snapshot::{Decoder, Encoder, FormatError, Header, Sealing};
 use router_core::{
     pin::Pin,
     room::RoomKey,
@@ -15,7 +16,6 @@ use router_core::{
 use tokio::io::AsyncWrite;
 
 use super::wire;
-use crate::snapshot::{Decoder, Encoder, FormatError, Header, Sealing};
 
 /// Maximum number of pins in one frame. Each takes about 41 bytes.
 const PINS_PER_FRAME: usize = 8_192;
@@ -100,6 +100,7 @@ pub(super) fn apply_frame(sealed: &[u8], router: &Router, clock: Clock) -> Resul
 mod tests {
     use std::{sync::Arc, time::Duration};
 
+    use proxy_routing::fixtures;
     use router_core::{
         pin::DeciderId,
         router::{Route, RouterSettings},
@@ -107,7 +108,6 @@ mod tests {
     use tokio::net::UnixStream;
 
     use super::*;
-    use crate::fixtures;
 
     fn router(decider: u64) -> Arc<Router> {
         let settings = RouterSettings { max_pins: 100_000, decider: DeciderId(decider), ..fixtures::settings() };

@@ -1,8 +1,9 @@
 //! Lists the owners whose state the next process takes over.
 
 use proxy_base::carry::Owner;
+use proxy_routing::routing::Routing;
 
-use crate::{admin::AdminState, meeting_check::MeetingCheck, request::ProxyState, routing::Routing};
+use crate::{admin::AdminState, meeting_check::MeetingCheck, request::ProxyState};
 
 /// Returns the owners whose state is sent before the next process starts to check the shards.
 pub(crate) fn early_owners(meeting_check: &MeetingCheck) -> [&dyn Owner; 1] {
@@ -62,11 +63,12 @@ pub(crate) fn late_owners(admin: &AdminState) -> [&dyn Owner; 1] {
 #[cfg(test)]
 mod tests {
     use proxy_base::carry::Carry;
+    use proxy_routing::{replicas::sessions::SuspendedSessions, shards::updates::ShardUpdates};
     use serde_json::Value;
     use testkit::repository::{read, released};
 
     use super::*;
-    use crate::{replicas::sessions::SuspendedSessions, shard_module::Modules, shards::updates::ShardUpdates};
+    use crate::shard_module::Modules;
 
     /// Returns whether all fields of `old` have the same values in `new`.
     fn is_contained(old: &Value, new: &Value) -> bool {

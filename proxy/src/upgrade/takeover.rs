@@ -5,6 +5,7 @@ use std::{io, net::SocketAddr, path::Path, sync::Arc, time::Duration};
 use anyhow::Context;
 use proxy_base::{carry::Owner, clock::Clock};
 use proxy_config::{Probes, Upgrade};
+use proxy_routing::{routing::Routing, snapshot::addresses};
 use router_core::{
     registry::ShardInput,
     router::Router,
@@ -17,8 +18,6 @@ use super::{predecessor::Predecessor, state, wire::Role};
 use crate::{
     admin::AdminState,
     request::ProxyState,
-    routing::Routing,
-    snapshot::addresses,
     upgrade::{link, socket::UpgradeSocket, sockets::Sockets},
 };
 

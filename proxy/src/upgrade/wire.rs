@@ -14,6 +14,11 @@ use std::{
     os::fd::{AsFd, OwnedFd},
 };
 
+use proxy_routing::{
+    replicas::sessions::CarriedSession,
+    routing::decider::{Query, QueryResult},
+    tunnel_registry::older::{HeldRoom, RemoteClose},
+};
 use router_core::{preference::Preference, registry::ShardOverride, room::RoomKey, shard::ShardName};
 use rustix::net::{
     RecvAncillaryBuffer, RecvAncillaryMessage, RecvFlags, SendAncillaryBuffer, SendAncillaryMessage, SendFlags,
@@ -24,12 +29,7 @@ use tokio::{
     net::UnixStream,
 };
 
-use crate::{
-    replicas::sessions::CarriedSession,
-    routing::decider::{Query, QueryResult},
-    shard_module::TransferredRecord,
-    tunnel_registry::older::{HeldRoom, RemoteClose},
-};
+use crate::shard_module::TransferredRecord;
 
 /// Protocol version. A handover requires the same version on both sides. Increment it for every change that the other
 /// side would misread.

@@ -1,6 +1,7 @@
 //! Collects [`Evidence`] from both directions of an XMPP tunnel, and carries it across a resumption (XEP-0198).
 
 use proxy_base::prediction::Reason;
+use proxy_routing::replicas::sessions::SessionKey;
 use roxmltree::{Document, Node, ParsingOptions};
 use serde::{Deserialize, Serialize};
 
@@ -8,7 +9,6 @@ use super::{
     evidence::{Evidence, Rules, Verdict},
     messages::{Message, MessageReader},
 };
-use crate::replicas::sessions::SessionKey;
 
 /// Maximum number of XML nodes in a stanza, because the parser is recursive. A room's `disco#info` result has about 60.
 const MAX_NODES: u32 = 256;

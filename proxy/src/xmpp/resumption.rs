@@ -8,6 +8,7 @@
 use std::{io, time::Duration};
 
 use proxy_base::metrics::GaugeGuard;
+use proxy_routing::{replicas::sessions::SessionKey, routing::Routing};
 use router_core::{room::RoomKey, shard::ShardId, time::Timestamp};
 use tokio::{
     io::{AsyncRead, AsyncReadExt, AsyncWrite},
@@ -22,7 +23,6 @@ use super::{
 };
 use crate::{
     meetings::Meetings,
-    replicas::sessions::SessionKey,
     request::{
         grace::{POLL_INTERVAL, RESTART_TIMEOUT},
         info::RequestInfo,
@@ -32,7 +32,6 @@ use crate::{
             handshake::send,
         },
     },
-    routing::Routing,
     shard_module::Uptime,
 };
 
@@ -237,8 +236,9 @@ fn has_just_moved(routing: &Routing, room: RoomKey, shard: ShardId, now: Timesta
 
 #[cfg(test)]
 mod tests {
+    use proxy_routing::fixtures::{self, name};
+
     use super::*;
-    use crate::fixtures::{self, name};
 
     #[tokio::test]
     async fn refusal_to_resume_is_replaced_only_for_a_minute_after_a_move() {

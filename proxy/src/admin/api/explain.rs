@@ -5,6 +5,7 @@ use axum::{
     extract::{Query, State, rejection::QueryRejection},
     http::StatusCode,
 };
+use proxy_routing::replicas::Member;
 use router_core::{
     cluster::{ReplicaState, owner_of},
     placement::Candidate,
@@ -19,7 +20,7 @@ use super::{
     ApiError,
     rooms::{Room, RoomView},
 };
-use crate::{admin::AdminState, replicas::Member};
+use crate::admin::AdminState;
 
 /// Maximum number of placement candidates in a response.
 const MAX_CANDIDATES: usize = 10;

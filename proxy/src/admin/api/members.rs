@@ -3,13 +3,11 @@
 use std::net::SocketAddr;
 
 use axum::{Json, extract::State};
+use proxy_routing::replicas::{ClusterHandle, LaneBytes, Link, Member};
 use router_core::cluster::ReplicaState;
 use serde::Serialize;
 
-use crate::{
-    admin::AdminState,
-    replicas::{ClusterHandle, LaneBytes, Link, Member},
-};
+use crate::admin::AdminState;
 
 /// API representation of a live replica.
 #[derive(Serialize)]

@@ -11,6 +11,7 @@ use axum::{
     http::{StatusCode, Uri},
 };
 use proxy_base::events::{Category, Severity};
+use proxy_routing::moves::Cause;
 use router_core::{
     cluster::ReplicaId,
     room::{MAX_RAW_NAME, RoomKey, RoomName},
@@ -21,7 +22,7 @@ use router_core::{
 use serde::{Deserialize, Serialize};
 
 use super::{ApiError, shards};
-use crate::{admin::AdminState, moves::Cause};
+use crate::admin::AdminState;
 
 /// API representation of a room.
 #[derive(Serialize)]

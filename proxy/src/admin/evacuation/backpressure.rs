@@ -4,10 +4,7 @@ use std::time::Duration;
 
 use futures_util::future::join_all;
 use http::Method;
-use router_core::{room::RoomKey, shard_set::Shard};
-use tokio::time::{Instant, sleep, timeout};
-
-use crate::{
+use proxy_routing::{
     routing::Routing,
     shards::{
         connect::Connector,
@@ -15,6 +12,8 @@ use crate::{
     },
     tunnel_registry::arrivals::Watch,
 };
+use router_core::{room::RoomKey, shard_set::Shard};
+use tokio::time::{Instant, sleep, timeout};
 
 /// Maximum number of participants, per destination shard, who have been disconnected but have not reconnected yet. It
 /// is well below Prosody's listen backlog of 128.

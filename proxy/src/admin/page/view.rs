@@ -5,6 +5,7 @@ use std::{net::SocketAddr, sync::atomic::Ordering};
 use proxy_base::metrics::{
     Direction, JoinOutcome, Label as _, RecentStatus, RelayStatus, RequestOutcome, ShardMetrics,
 };
+use proxy_routing::replicas::Member;
 use router_core::{
     cluster::ReplicaState,
     shard::{ShardName, ShardState},
@@ -15,7 +16,6 @@ use crate::{
     admin::{AdminState, RefusedReload, check_view::CheckView},
     findings::{CertificateRow, Verdict},
     media::View,
-    replicas::Member,
 };
 
 /// Everything that the status page shows, except trends and events.
@@ -111,7 +111,7 @@ impl PageView {
     /// Captures the current state from counters, the shard set and the cluster view. The cost does not depend on the
     /// number of rooms or tunnels.
     pub(super) fn new(state: &AdminState) -> Self {
-        let view = state.routing.cluster.as_ref().map(crate::replicas::ClusterHandle::view);
+        let view = state.routing.cluster.as_ref().map(proxy_routing::replicas::ClusterHandle::view);
         let shards = state.routing.router.shards();
         let row = |shard: &router_core::shard_set::Shard| {
             let counters = state.routing.metrics.shard(shard.id);
@@ -178,7 +178,7 @@ fn running_totals(counters: &ShardMetrics) -> [u64; 3] {
 
 impl MemberRow {
     fn new(member: &Member) -> Self {
-        let link = |link: crate::replicas::Link| LinkRow {
+        let link = |link: proxy_routing::replicas::Link| LinkRow {
             waiting: link.waiting.urgent + link.waiting.bulk,
             lag_ms: link.lag.as_millis(),
         };

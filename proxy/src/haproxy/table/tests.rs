@@ -1,13 +1,13 @@
 //! Tests of how updates from HAProxy affect the pin table.
 
 use proxy_config::HaproxyServerKey;
+use proxy_routing::fixtures::{self, name};
 use router_core::{
     registry::ShardInput,
     router::{Outcome, Route},
 };
 
 use super::*;
-use crate::fixtures::{self, name};
 
 const EXPIRE: Duration = Duration::from_secs(300);
 

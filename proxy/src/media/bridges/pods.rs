@@ -6,6 +6,10 @@ use futures_util::StreamExt;
 use k8s_openapi::api::core::v1::Pod;
 use kube::{Api, ResourceExt, runtime::reflector};
 use proxy_config::{BridgeSource, defaults};
+use proxy_routing::shards::discovery::{
+    DiscoveryError, DiscoveryEvent, DiscoveryEvents, ProblemLog,
+    kube_api::{self, WatchUpdate},
+};
 use router_core::media::{BridgeName, Bridges};
 use tokio::{
     sync::mpsc,
@@ -13,10 +17,6 @@ use tokio::{
 };
 
 use super::known::Candidates;
-use crate::shards::discovery::{
-    DiscoveryError, DiscoveryEvent, DiscoveryEvents, ProblemLog,
-    kube_api::{self, WatchUpdate},
-};
 
 /// Sends the complete bridge list, tagged with `number`, whenever a pod changes. While the API server is unreachable,
 /// the last list stays in effect.

@@ -9,12 +9,14 @@ use std::{
 };
 
 use proxy_config::{DnsSource, MachinesSource, loops_back_to};
+use proxy_routing::shards::discovery::{
+    DiscoveryError, DiscoveryEvent, DiscoveryEvents, ProblemLog, Resolved, Targets,
+};
 use router_core::media::BridgeName;
 use serde::Deserialize;
 use tokio::{sync::mpsc, time::sleep};
 
 use super::known::Candidates;
-use crate::shards::discovery::{DiscoveryError, DiscoveryEvent, DiscoveryEvents, ProblemLog, Resolved, Targets};
 
 /// Timeout for a request to `roompin-controller machines`, from connecting to the end of the response.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);

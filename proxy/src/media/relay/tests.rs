@@ -3,11 +3,11 @@
 use std::{ops::Range, time::Duration};
 
 use loadtest::stub::ice::{Peer, request, success};
+use proxy_routing::fixtures::NOW;
 use router_core::media::Bounds;
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 
 use super::*;
-use crate::fixtures::NOW;
 
 const WAIT_TIMEOUT: Timespec = Timespec { tv_sec: 20, tv_nsec: 0 };
 

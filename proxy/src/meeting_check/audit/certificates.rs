@@ -12,6 +12,7 @@ use proxy_config::{
     certificate::{self, Validity},
     shard_tls::ClientTls,
 };
+use proxy_routing::shards::connect::Connector;
 use rustls::{
     RootCertStore,
     client::{WebPkiServerVerifier, danger::ServerCertVerifier, verify_server_name},
@@ -21,10 +22,7 @@ use rustls::{
 use tokio::{net::lookup_host, time::timeout};
 use tokio_rustls::TlsConnector;
 
-use crate::{
-    meeting_check::client::{TIMEOUT, Target},
-    shards::connect::Connector,
-};
+use crate::meeting_check::client::{TIMEOUT, Target};
 
 /// Maximum number of a shard's addresses, of its TURN servers, and of each server's addresses that are checked.
 pub(super) const MAX_SERVERS: usize = 8;

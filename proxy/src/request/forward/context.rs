@@ -7,19 +7,16 @@ use std::{
 };
 
 use proxy_base::metrics::RequestOutcome;
+use proxy_routing::{routing::Routed, shards::connect::ShardStream};
 
-use crate::{
-    request::{
-        ProxyState,
-        access_log::{self, EndedRequest, Served},
-        http1::{forwarded::Origin, head::Simple, refusal::Refusal},
-        info::{GeneratedId, RequestInfo},
-        join_steps,
-        limits::{Reservation, ShardPermit},
-        upstream::Attempts,
-    },
-    routing::Routed,
-    shards::connect::ShardStream,
+use crate::request::{
+    ProxyState,
+    access_log::{self, EndedRequest, Served},
+    http1::{forwarded::Origin, head::Simple, refusal::Refusal},
+    info::{GeneratedId, RequestInfo},
+    join_steps,
+    limits::{Reservation, ShardPermit},
+    upstream::Attempts,
 };
 
 /// Time without data from the server after which a request returns its share of the buffers budget. Long polls, event

@@ -16,6 +16,10 @@ use std::{net::SocketAddr, time::Duration};
 
 use bytes::BytesMut;
 use proxy_base::{metrics::RequestOutcome, stream::OverTcp};
+use proxy_routing::{
+    routing::{PinOutcome, Routed},
+    shards::connect::ShardStream,
+};
 use tokio::sync::watch;
 
 use self::{client::Client, failure::Failure};
@@ -24,22 +28,18 @@ use super::{
     response::{ResponseError, ResponseHead},
     splice::{self, Splice},
 };
-use crate::{
-    request::{
-        ProxyState,
-        access_log::Served,
-        bosh,
-        forward::context::Failed,
-        http1::{
-            client::ClientStream, head::Simple, refusal::Refusal, response::set_headers, response_body::ResponseBody,
-            upstream_head,
-        },
-        http2::{ReadLimit, RequestBody, Responder},
-        info::RequestInfo,
-        upstream::{self, Attempts, Dialled},
+use crate::request::{
+    ProxyState,
+    access_log::Served,
+    bosh,
+    forward::context::Failed,
+    http1::{
+        client::ClientStream, head::Simple, refusal::Refusal, response::set_headers, response_body::ResponseBody,
+        upstream_head,
     },
-    routing::{PinOutcome, Routed},
-    shards::connect::ShardStream,
+    http2::{ReadLimit, RequestBody, Responder},
+    info::RequestInfo,
+    upstream::{self, Attempts, Dialled},
 };
 
 /// Hop-by-hop headers that a simple request may have. They are not forwarded.

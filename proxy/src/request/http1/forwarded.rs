@@ -7,9 +7,8 @@ use std::net::{IpAddr, SocketAddr};
 
 use http::{HeaderName, HeaderValue};
 use ipnet::IpNet;
-
-use crate::shards::http::FEED_HEADER;
-pub(crate) use crate::shards::http::OWN_NAME;
+use proxy_routing::shards::http::FEED_HEADER;
+pub(crate) use proxy_routing::shards::http::OWN_NAME;
 
 /// The forwarding headers that the proxy sets on upstream requests.
 pub(crate) const HEADERS: [HeaderName; 4] = [FOR, PROTO, HOST, REAL_IP];

@@ -4,18 +4,16 @@ use std::{borrow::Cow, net::SocketAddr, sync::Arc};
 
 use http::{HeaderName, HeaderValue};
 use proxy_config::{FixedResponse, Redirect, RouteAction};
+use proxy_routing::routing::service::Service;
 
 use super::{
     ACME_PATH, host,
     networks::Networks,
     path::{self, NormalPath, PathPattern},
 };
-use crate::{
-    request::{
-        http1::{head::HeadError, response::LocalResponse},
-        info::RequestInfo,
-    },
-    routing::service::Service,
+use crate::request::{
+    http1::{head::HeadError, response::LocalResponse},
+    info::RequestInfo,
 };
 
 /// All routes, in order of precedence.

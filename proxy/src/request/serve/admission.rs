@@ -6,6 +6,7 @@ use std::{
 };
 
 use proxy_base::metrics::{Budget, FrontRefusal, RequestOutcome};
+use proxy_routing::routing::Routed;
 use router_core::{room::Target, router::Route};
 use tokio::{
     net::TcpStream,
@@ -16,16 +17,13 @@ use super::{
     ConnectionHandler,
     proxy_protocol::{self, ReceiveError},
 };
-use crate::{
-    request::{
-        ProxyState,
-        http1::refusal::Refusal,
-        limits::{
-            Admission, ConnectionPermit, Cost, Destination, OverBudget, Reservation, ShardPermit, Source, TableLevel,
-        },
-        settings::Settings,
+use crate::request::{
+    ProxyState,
+    http1::refusal::Refusal,
+    limits::{
+        Admission, ConnectionPermit, Cost, Destination, OverBudget, Reservation, ShardPermit, Source, TableLevel,
     },
-    routing::Routed,
+    settings::Settings,
 };
 
 /// Time for which a denied client may keep its connection, in order to receive its 403.

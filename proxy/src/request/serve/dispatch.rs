@@ -4,26 +4,24 @@ use std::{mem, net::IpAddr, sync::Arc, time::Instant};
 
 use common::net::is_private;
 use proxy_base::{joining::Failure, metrics::RequestOutcome};
+use proxy_routing::routing::{RequestTarget, Routed, service::Service};
 use router_core::room::Target;
 
 use super::{ConnectionHandler, requester::Requester};
-use crate::{
-    request::{
-        bosh,
-        forward::RequestContext,
-        grace::wait_for_restart,
-        http1::{
-            head::{Head, HeadError},
-            refusal::Refusal,
-        },
-        info::RequestInfo,
-        join_steps,
-        limits::Source,
-        room_api::Api,
-        routes::{Arrival, Decision, Reply},
-        settings::Settings,
+use crate::request::{
+    bosh,
+    forward::RequestContext,
+    grace::wait_for_restart,
+    http1::{
+        head::{Head, HeadError},
+        refusal::Refusal,
     },
-    routing::{RequestTarget, Routed, service::Service},
+    info::RequestInfo,
+    join_steps,
+    limits::Source,
+    room_api::Api,
+    routes::{Arrival, Decision, Reply},
+    settings::Settings,
 };
 
 /// The reason why [`ConnectionHandler::dispatch`] does not forward a request.

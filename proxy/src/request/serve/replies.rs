@@ -4,24 +4,22 @@ use std::{net::SocketAddr, time::Instant};
 
 use http::HeaderValue;
 use proxy_base::metrics::{FrontRefusal, RequestOutcome};
+use proxy_routing::routing::{RequestTarget, Routed};
 use router_core::room::Target;
 
 use super::ConnectionHandler;
-use crate::{
-    request::{
-        access_log::{self, EndedRequest, Served},
-        bosh,
-        http1::{
-            client::{ClientStream, ReadHeadError},
-            forwarded::names_tls,
-            refusal::Refusal,
-            response::LocalResponse,
-        },
-        info::{GeneratedId, RequestInfo},
-        routes::{Arrival, Decision, ProcessState, Reply, ReplyKind},
-        settings::Settings,
+use crate::request::{
+    access_log::{self, EndedRequest, Served},
+    bosh,
+    http1::{
+        client::{ClientStream, ReadHeadError},
+        forwarded::names_tls,
+        refusal::Refusal,
+        response::LocalResponse,
     },
-    routing::{RequestTarget, Routed},
+    info::{GeneratedId, RequestInfo},
+    routes::{Arrival, Decision, ProcessState, Reply, ReplyKind},
+    settings::Settings,
 };
 
 impl ConnectionHandler {

@@ -3,8 +3,7 @@
 use std::{collections::HashMap, time::Duration};
 
 use proxy_config::{Backend, Config, Peer, ProxyVersion, TURN_SERVER, defaults};
-
-use crate::routing::service::Service;
+use proxy_routing::routing::service::Service;
 
 /// The servers to which connections are relayed.
 #[derive(Debug)]

@@ -13,6 +13,7 @@ use proxy_config::{
     Tls as TlsSettings, TlsVersion,
     certificate::{self, Certificate},
 };
+use proxy_routing::replicas::challenges::Challenges;
 use rustls::{
     ServerConfig,
     crypto::aws_lc_rs::Ticketer,
@@ -22,7 +23,6 @@ use rustls::{
 use tokio::time::MissedTickBehavior;
 
 use super::{ALPN_H2, cert_files::Source, names::SniResolver};
-use crate::replicas::challenges::Challenges;
 
 /// Interval between checks for changed certificate files.
 const POLL_INTERVAL: Duration = Duration::from_secs(2);

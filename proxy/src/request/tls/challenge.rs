@@ -3,14 +3,13 @@
 use std::sync::Arc;
 
 use proxy_config::certificate;
+use proxy_routing::replicas::challenges::Challenge;
 use rcgen::{CertificateParams, CustomExtension, KeyPair};
 use rustls::{
     ServerConfig,
     pki_types::PrivateKeyDer,
     sign::{CertifiedKey, SingleCertAndKey},
 };
-
-use crate::replicas::challenges::Challenge;
 
 /// The only ALPN protocol that a certificate authority offers when it validates a challenge.
 pub(crate) const ALPN_ACME: &[u8] = b"acme-tls/1";

@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use proptest::prelude::*;
 use proxy_config::certificate;
+use proxy_routing::fixtures::sockets;
 use rand::{RngExt, SeedableRng, rngs::StdRng};
 use rustls::{
     AlertDescription, ClientConfig, RootCertStore, ServerConfig, SupportedProtocolVersion,
@@ -17,7 +18,6 @@ use tokio::{
 use tokio_rustls::{TlsConnector, client};
 
 use super::*;
-use crate::fixtures::sockets;
 
 /// Returns a server configuration and a client configuration that trusts its certificate.
 fn configs(version: &'static SupportedProtocolVersion) -> (Arc<ServerConfig>, Arc<ClientConfig>) {

@@ -8,6 +8,7 @@ use proxy_base::{
     socket_options,
     stream::OverTcp,
 };
+use proxy_routing::{routing::Routed, shards::connect::ShardStream};
 use tokio::{io::AsyncWriteExt, time::sleep};
 
 use super::{
@@ -15,14 +16,10 @@ use super::{
     handshake::{self, UpgradeError, UpgradeResponse},
     outcome::AttemptOutcome,
 };
-use crate::{
-    request::{
-        ProxyState,
-        http1::{client::ClientStream, refusal::Refusal, upstream_head},
-        upstream::{self, Attempts},
-    },
-    routing::Routed,
-    shards::connect::ShardStream,
+use crate::request::{
+    ProxyState,
+    http1::{client::ClientStream, refusal::Refusal, upstream_head},
+    upstream::{self, Attempts},
 };
 
 /// Timeout for a room's handshake with a slow shard. It is the default of nginx's `proxy_read_timeout`.

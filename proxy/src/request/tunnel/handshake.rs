@@ -3,20 +3,18 @@
 use std::{io, time::Duration};
 
 use http::{HeaderName, HeaderValue};
+use proxy_routing::routing::Routed;
 use thiserror::Error;
 use tokio::{
     io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt},
     time::timeout,
 };
 
-use crate::{
-    request::http1::{
-        chunks::ChunkScanner,
-        response::{response_parser, set_headers, write_unfolded},
-        response_body::ResponseBody,
-        upstream_head::{MAX_HEADERS, SHARD_HEADER, may_add_shard_header, write_header},
-    },
-    routing::Routed,
+use crate::request::http1::{
+    chunks::ChunkScanner,
+    response::{response_parser, set_headers, write_unfolded},
+    response_body::ResponseBody,
+    upstream_head::{MAX_HEADERS, SHARD_HEADER, may_add_shard_header, write_header},
 };
 
 /// Maximum size of a response head from a shard: the size of two of nginx's default `large_client_header_buffers`.

@@ -15,19 +15,15 @@ use proxy_base::{
     metrics::{FrontRefusal, Label, RelayCounters, RelayDirection, RelayEnd},
 };
 use proxy_config::AccessLog;
+use proxy_routing::{routing::NO_SHARD, shards::connect::ShardStream, tunnel_registry::CloseCause};
 use tokio::time::timeout;
 
 use super::relay::{ByteCounts, Relay, SessionStatus, TunnelEnd};
-use crate::{
-    request::{
-        ProxyState,
-        http1::{client::ClientStream, transport::Transport},
-        limits::{ConnectionPermit, Cost, Destination},
-        settings::{RelayServer, Settings},
-    },
-    routing::NO_SHARD,
-    shards::connect::ShardStream,
-    tunnel_registry::CloseCause,
+use crate::request::{
+    ProxyState,
+    http1::{client::ClientStream, transport::Transport},
+    limits::{ConnectionPermit, Cost, Destination},
+    settings::{RelayServer, Settings},
 };
 
 /// Connects to `server` and spawns the task that relays the client's data to it, starting with the data that has

@@ -1,13 +1,10 @@
 //! Classifies the result of an attempt to open a tunnel.
 
 use proxy_base::{joining::Failure, metrics::JoinOutcome};
+use proxy_routing::{routing::Routed, shards::connect::ShardStream};
 
 use super::handshake::{UpgradeError, UpgradeResponse};
-use crate::{
-    request::{ProxyState, http1::refusal::Refusal, info::RequestInfo, join_steps},
-    routing::Routed,
-    shards::connect::ShardStream,
-};
+use crate::request::{ProxyState, http1::refusal::Refusal, info::RequestInfo, join_steps};
 
 /// Result of one attempt to open a tunnel.
 pub(super) enum AttemptOutcome {

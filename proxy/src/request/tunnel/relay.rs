@@ -14,6 +14,7 @@ use proxy_base::{
     metrics::{CloseReason, Label},
     stream::{OverTcp, with_scratch},
 };
+use proxy_routing::tunnel_registry::{CloseCause, Tunnel, TunnelGuard};
 use tokio::{
     io::{AsyncRead, AsyncWrite},
     net::TcpStream,
@@ -25,10 +26,7 @@ use self::{
     flow::{Flow, Stop},
 };
 use super::frames::FrameScanner;
-use crate::{
-    request::upstream,
-    tunnel_registry::{CloseCause, Tunnel, TunnelGuard},
-};
+use crate::request::upstream;
 
 /// How a tunnel ended.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

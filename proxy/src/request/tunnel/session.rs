@@ -15,6 +15,10 @@ use proxy_base::{
     socket_options,
     stream::OverTcp,
 };
+use proxy_routing::{
+    routing::{PinOutcome, Routed},
+    tunnel_registry::{CloseCause, HealthChange, Tunnel, TunnelGuard},
+};
 use router_core::{shard::ShardState, time::Timestamp};
 use tokio::{
     io::{AsyncRead, AsyncWrite},
@@ -22,15 +26,11 @@ use tokio::{
 };
 
 use super::relay::{ByteCounts, Relay, SessionStatus, TunnelEnd};
-use crate::{
-    request::{
-        ProxyState,
-        access_log::{self, EndedTunnel},
-        limits::{ConnectionPermit, ShardPermit},
-        meetings::{LostSession, XmppHooks},
-    },
-    routing::{PinOutcome, Routed},
-    tunnel_registry::{CloseCause, HealthChange, Tunnel, TunnelGuard},
+use crate::request::{
+    ProxyState,
+    access_log::{self, EndedTunnel},
+    limits::{ConnectionPermit, ShardPermit},
+    meetings::{LostSession, XmppHooks},
 };
 
 /// Number of relayed bytes after which a tunnel's socket buffers are limited. With less traffic the buffers cannot have

@@ -3,15 +3,15 @@
 use std::{fmt, io, net::SocketAddr, sync::Arc, time::Duration};
 
 use proxy_base::local_error;
+use proxy_routing::{
+    routing::{PinOutcome, Routed, Routing},
+    shards::connect::{ConnectError, Connector, ShardStream, Timeouts},
+};
 use router_core::{room::RoomKey, shard::ShardId};
 use tokio::time::sleep;
 
 use super::Attempts;
-use crate::{
-    request::{ProxyState, http1::refusal::Refusal},
-    routing::{PinOutcome, Routed, Routing},
-    shards::connect::{ConnectError, Connector, ShardStream, Timeouts},
-};
+use crate::request::{ProxyState, http1::refusal::Refusal};
 
 /// Interval at which a request that waits for a connection checks whether it still needs that shard.
 const RECHECK_INTERVAL: Duration = Duration::from_millis(400);

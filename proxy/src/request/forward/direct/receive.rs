@@ -11,22 +11,20 @@ use proxy_base::{
     socket_options,
     stream::{OverTcp, poll_read_large},
 };
+use proxy_routing::shards::connect::ShardStream;
 use tokio::{
     io::AsyncWriteExt,
     time::{error::Elapsed, timeout},
 };
 
 use super::{Direct, failure::Failure};
-use crate::{
-    request::{
-        forward::{
-            context::{MAX_SMALL_MESSAGE, QUIET_TIMEOUT},
-            response::{self, ResponseError, ResponseHead, ResponseOptions},
-        },
-        http1::response_body::ResponseBody,
-        limits::{Reservation, TRANSFER_BYTES},
+use crate::request::{
+    forward::{
+        context::{MAX_SMALL_MESSAGE, QUIET_TIMEOUT},
+        response::{self, ResponseError, ResponseHead, ResponseOptions},
     },
-    shards::connect::ShardStream,
+    http1::response_body::ResponseBody,
+    limits::{Reservation, TRANSFER_BYTES},
 };
 
 impl Direct<'_> {

@@ -13,14 +13,11 @@ use pingora::{
     protocols::l4::{socket::SocketAddr as PingoraAddr, stream::Stream, virt::VirtualSocketStream},
 };
 use proxy_base::{socket_options, stream::OverTcp};
+use proxy_routing::{routing::PinOutcome, shards::connect::ShardStream};
 use tokio::io::BufWriter;
 
 use super::socket::{LentSocket, NewSession, Upstream};
-use crate::{
-    request::{ProxyState, forward::context::RequestContext, upstream},
-    routing::PinOutcome,
-    shards::connect::ShardStream,
-};
+use crate::request::{ProxyState, forward::context::RequestContext, upstream};
 
 /// Size of the buffer that joins pingora's small writes, such as a chunk and its framing, into one segment.
 const WRITE_BUFFER_SIZE: usize = 1460;

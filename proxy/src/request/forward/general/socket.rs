@@ -17,21 +17,18 @@ use proxy_base::{
     socket_options,
     stream::{OverTcp, SCRATCH_SIZE, poll_read_into},
 };
+use proxy_routing::{routing::Routing, shards::connect::ShardStream};
 use router_core::shard::ShardId;
 use tokio::{
     io::{AsyncRead, AsyncWrite, BufWriter, ReadBuf},
     time::{Sleep, sleep},
 };
 
-use crate::{
-    request::{
-        bosh,
-        forward::context::{MAX_SMALL_MESSAGE, QUIET_TIMEOUT},
-        http1::refusal::Refusal,
-        limits::{Reservation, TRANSFER_BYTES},
-    },
-    routing::Routing,
-    shards::connect::ShardStream,
+use crate::request::{
+    bosh,
+    forward::context::{MAX_SMALL_MESSAGE, QUIET_TIMEOUT},
+    http1::refusal::Refusal,
+    limits::{Reservation, TRANSFER_BYTES},
 };
 
 /// Size of a read while buffers are scarce. It is small because pingora queues the data of up to eleven reads for a

@@ -8,6 +8,7 @@ use std::{
 };
 
 use proxy_base::{socket_options, stream::OverTcp};
+use proxy_routing::tunnel_registry::{CloseCause, HealthChange, Tunnel};
 use tokio::{
     io::{AsyncRead, AsyncWrite},
     net::TcpStream,
@@ -18,12 +19,9 @@ use super::{
     Relay, TunnelEnd,
     flow::{Stop, poll_read},
 };
-use crate::{
-    request::{
-        meetings::LostSession,
-        tunnel::frames::{CLIENT_STREAM_END, STREAM_ERROR, close_frame},
-    },
-    tunnel_registry::{CloseCause, HealthChange, Tunnel},
+use crate::request::{
+    meetings::LostSession,
+    tunnel::frames::{CLIENT_STREAM_END, STREAM_ERROR, close_frame},
 };
 
 /// Time allowed for a graceful close. After it, the sockets are dropped even if the client has not responded.

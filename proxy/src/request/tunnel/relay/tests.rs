@@ -1,6 +1,10 @@
 use std::{future::poll_fn, sync::Arc, time::Duration};
 
 use proxy_base::stream::SCRATCH_SIZE as BUFFER;
+use proxy_routing::{
+    fixtures::sockets,
+    tunnel_registry::{HealthChange, Tunnels},
+};
 use rand::{RngExt, SeedableRng, rngs::StdRng};
 use router_core::shard::ShardId;
 use tokio::{
@@ -11,13 +15,9 @@ use tokio::{
 };
 
 use super::{close::CLOSE_TIMEOUT, *};
-use crate::{
-    fixtures::sockets,
-    request::{
-        meetings::LostSession,
-        tunnel::frames::{STREAM_ERROR, close_frame, text_frame},
-    },
-    tunnel_registry::{HealthChange, Tunnels},
+use crate::request::{
+    meetings::LostSession,
+    tunnel::frames::{STREAM_ERROR, close_frame, text_frame},
 };
 
 /// Simulated state of a tunnel's XMPP session.

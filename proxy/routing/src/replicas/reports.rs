@@ -1,0 +1,191 @@
+//! Status reports that replicas exchange to detect differing configurations and clocks, and to show each other's
+//! evacuations.
+
+use std::{
+    collections::{BTreeMap, HashMap},
+    net::SocketAddr,
+    time::{Duration, Instant},
+};
+
+use bytes::Bytes;
+use parking_lot::Mutex;
+use router_core::{
+    cluster::{Lane, ReplicaId},
+    shard::ShardName,
+    shard_set::{Shard, ShardSet},
+    time::Timestamp,
+};
+use serde::{Deserialize, Serialize};
+
+use super::mesh::{MeshEvent, MeshHandle};
+
+/// First version of the mesh protocol that supports status reports.
+pub(super) const VERSION: u16 = 6;
+/// First byte of a mesh frame that carries a status report. The rest of the frame is the report as JSON.
+pub(super) const FRAME_TYPE: u8 = 130;
+/// Age at which a peer's report no longer shows that the peer can serve clients. Replicas report once per second.
+const REPORT_TTL: Duration = Duration::from_secs(4);
+/// Maximum number of shards that a report lists. A longer list might not fit into a frame, so above this limit only the
+/// number of shards is sent.
+const MAX_LISTED_SHARDS: usize = 256;
+/// Difference between two replicas' clocks that is tolerated, because a delayed report can cause an apparent difference
+/// of this size.
+pub const CLOCK_TOLERANCE: Duration = Duration::from_secs(10);
+
+/// A replica's settings and shards, which must be the same on all replicas.
+#[derive(Clone, Debug, Default, Deserialize, PartialEq, Eq, Serialize)]
+#[serde(default)]
+pub struct Setup {
+    /// The values of the compared settings, keyed by the name of the configuration field.
+    pub settings: BTreeMap<String, String>,
+    pub shard_count: usize,
+    /// The shards by name, or `None` if there are more than `MAX_LISTED_SHARDS`.
+    pub shards: Option<BTreeMap<String, ShardIdentity>>,
+}
+
+/// Identifies the server behind a shard's name, so that replicas can detect that they use one name for different
+/// servers.
+#[derive(Clone, Debug, Deserialize, PartialEq, Eq, Serialize)]
+pub struct ShardIdentity {
+    pub address: SocketAddr,
+    /// ID of the running instance of the shard module (Roompin's Prosody module), or `None` if it is unknown.
+    pub boot: Option<String>,
+}
+
+impl Setup {
+    pub fn new(settings: BTreeMap<String, String>, set: &ShardSet, boot: impl Fn(&Shard) -> Option<String>) -> Self {
+        let listed = || set.iter().filter(|shard| shard.present);
+        let identify = |shard: &Shard| {
+            Some((shard.name.to_string(), ShardIdentity { address: *shard.addresses.iter().min()?, boot: boot(shard) }))
+        };
+
+        let shard_count = listed().count();
+        let shards = (shard_count <= MAX_LISTED_SHARDS).then(|| listed().filter_map(identify).collect());
+        Self { settings, shard_count, shards }
+    }
+}
+
+#[derive(Clone, Copy, Debug, Deserialize, Serialize)]
+pub struct Condition {
+    pub(super) has_joined: bool,
+    /// Whether the replica is ready and reaches a shard.
+    pub(super) can_serve: bool,
+    /// Whether the replica cannot reach any shard although another replica can.
+    pub is_isolated: bool,
+    /// Whether the replica has the pins of all recent rooms. See [`router_core::router::Router::is_complete`].
+    #[serde(default)]
+    pub has_complete_pins: bool,
+}
+
+#[derive(Deserialize, Serialize)]
+struct Report {
+    time_ms: u64,
+    condition: Condition,
+    /// The sender's settings and shards. They are included only in the first report after a link is established or they
+    /// have changed. `None` means that the previous ones still apply.
+    setup: Option<Setup>,
+    /// The shards that the sender is evacuating.
+    #[serde(default)]
+    evacuating: Vec<ShardName>,
+}
+
+/// The latest report of another replica.
+#[derive(Clone, Debug)]
+pub struct PeerReport {
+    received: Instant,
+    pub condition: Condition,
+    /// The absolute difference between that replica's clock and the local one, including the report's transit time.
+    pub clock_offset: Duration,
+    pub setup: Option<Setup>,
+    evacuating: Vec<ShardName>,
+}
+
+/// The reports of all replicas.
+#[derive(Debug, Default)]
+pub struct Reports(Mutex<State>);
+
+#[derive(Debug, Default)]
+struct State {
+    own: Option<Setup>,
+    /// The replicas to which the current value of `own` has been sent.
+    informed: Vec<ReplicaId>,
+    /// The shards that this replica is evacuating.
+    evacuating: Vec<ShardName>,
+    peers: HashMap<ReplicaId, PeerReport>,
+}
+
+impl Reports {
+    pub fn set_own(&self, setup: &Setup) {
+        let mut state = self.0.lock();
+        if state.own.as_ref() != Some(setup) {
+            state.own = Some(setup.clone());
+            state.informed.clear();
+        }
+    }
+
+    pub fn set_evacuating(&self, mut shards: Vec<ShardName>) {
+        shards.truncate(MAX_LISTED_SHARDS);
+        self.0.lock().evacuating = shards;
+    }
+
+    pub fn another_evacuates(&self, shard: &ShardName) -> bool {
+        self.0.lock().peers.values().any(|peer| peer.evacuating.contains(shard))
+    }
+
+    pub fn of(&self, replica: ReplicaId) -> Option<PeerReport> {
+        self.0.lock().peers.get(&replica).cloned()
+    }
+
+    /// Sends this replica's report to all others.
+    pub(super) fn send(&self, mesh: &MeshHandle, now: Timestamp, condition: Condition) {
+        let mut state = self.0.lock();
+
+        for peer in mesh.links().iter().filter(|link| link.version >= VERSION).map(|link| link.node.id) {
+            let setup = state.own.as_ref().filter(|_| !state.informed.contains(&peer)).cloned();
+            state.informed.extend(setup.is_some().then_some(peer));
+
+            let report = Report { time_ms: now.0, condition, setup, evacuating: state.evacuating.clone() };
+            let Ok(json) = serde_json::to_vec(&report) else {
+                continue;
+            };
+            let _ = mesh.send(peer, Lane::Urgent, Bytes::from([&[FRAME_TYPE], &json[..]].concat()));
+        }
+    }
+
+    /// Processes a mesh event. Returns true if it was a status report, which the caller need not handle further.
+    pub(super) fn handle(&self, event: &MeshEvent, now: Timestamp) -> bool {
+        match event {
+            MeshEvent::Frame { from, bytes } if bytes.first() == Some(&FRAME_TYPE) => {
+                if let Ok(report) = serde_json::from_slice(&bytes[1..]) {
+                    self.store(*from, report, now);
+                }
+                return true;
+            }
+            MeshEvent::Up(_) | MeshEvent::Overflowed(_) => self.0.lock().informed.clear(),
+            MeshEvent::Down(replica) => drop(self.0.lock().peers.remove(replica)),
+            _ => {}
+        }
+
+        false
+    }
+
+    fn store(&self, from: ReplicaId, report: Report, now: Timestamp) {
+        let Report { time_ms, condition, setup, evacuating } = report;
+        let mut state = self.0.lock();
+
+        let setup = setup.or_else(|| state.peers.remove(&from)?.setup);
+        let clock_offset = Duration::from_millis(time_ms.abs_diff(now.0));
+        state.peers.insert(from, PeerReport { received: Instant::now(), condition, clock_offset, setup, evacuating });
+    }
+
+    /// Returns whether another replica is ready and reaches a shard.
+    pub(super) fn another_can_serve(&self) -> bool {
+        self.0.lock().peers.values().any(|peer| peer.condition.can_serve && peer.received.elapsed() < REPORT_TTL)
+    }
+
+    /// Returns the smallest difference between the local clock and that of a peer that has finished joining, or `None`
+    /// if no such peer has reported.
+    pub(super) fn clock_offset(&self) -> Option<Duration> {
+        self.0.lock().peers.values().filter(|peer| peer.condition.has_joined).map(|peer| peer.clock_offset).min()
+    }
+}
