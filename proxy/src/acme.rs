@@ -19,6 +19,7 @@ mod store;
 use std::{sync::Arc, time::Duration};
 
 use proxy_base::liveness::TASKS;
+use proxy_http::{ProxyState, tls::Tls};
 use tokio::{
     sync::{Mutex, watch},
     task::JoinHandle,
@@ -26,7 +27,6 @@ use tokio::{
 
 use self::{renewer::Renewer, report::Reporter};
 pub(crate) use self::{report::AcmeMetrics, settings::Settings};
-use crate::request::{ProxyState, tls::Tls};
 
 /// Time for which an exiting process waits for a certificate that is being issued.
 const EXIT_TIMEOUT: Duration = Duration::from_secs(3);

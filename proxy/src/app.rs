@@ -27,6 +27,7 @@ use proxy_base::{
     log::{self, LogHandle},
 };
 use proxy_config::{Advertise, Config, Extensions};
+use proxy_http::workers;
 
 use self::{
     bind::{Base, Bound},
@@ -36,7 +37,7 @@ use self::{
     shutdown::{GracefulShutdown, Signals},
     start::{Components, Serving},
 };
-use crate::{request::workers, upgrade::hand_over::HandOver};
+use crate::upgrade::hand_over::HandOver;
 
 /// Arguments of `run`.
 #[derive(Clone, Debug, PartialEq)]

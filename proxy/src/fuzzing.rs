@@ -15,19 +15,19 @@ macro_rules! fuzz_targets {
 
 fuzz_targets! {
     /// Fuzzes the request head parser.
-    head = crate::request::http1::fuzzing::head;
+    head = proxy_http::http1::fuzzing::head;
     /// Fuzzes the PROXY protocol header parser.
-    proxy_header = crate::request::http1::fuzzing::proxy_header;
+    proxy_header = proxy_http::http1::fuzzing::proxy_header;
     /// Fuzzes the chunked body decoder.
-    chunks = crate::request::http1::fuzzing::chunks;
+    chunks = proxy_http::http1::fuzzing::chunks;
     /// Fuzzes the WebSocket frame parser.
     ws_frames = crate::xmpp::fuzzing::frames;
     /// Fuzzes the forwarding of a client's upgrade request to a shard.
-    upgrade = crate::request::tunnel::fuzzing::upgrade;
+    upgrade = proxy_http::tunnel::fuzzing::upgrade;
     /// Fuzzes the parser for a shard's response to an upgrade.
-    upgrade_answer = crate::request::tunnel::fuzzing::answer;
+    upgrade_answer = proxy_http::tunnel::fuzzing::answer;
     /// Fuzzes the parser for a shard's response on the direct forwarding path.
-    answer = crate::request::forward::direct::fuzzing::answer;
+    answer = proxy_http::forward::direct::fuzzing::answer;
     /// Fuzzes the parser for a shard's response to a health check.
     probe_answer = proxy_routing::shards::http::fuzzing::http;
     /// Fuzzes the decoder for mesh frames between replicas.

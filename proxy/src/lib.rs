@@ -18,7 +18,6 @@ mod meeting_check;
 mod meeting_hooks;
 mod meetings;
 mod public;
-mod request;
 mod shard_module;
 mod upgrade;
 mod xmpp;

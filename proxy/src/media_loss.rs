@@ -6,6 +6,10 @@
 use std::{collections::BTreeSet, time::Duration};
 
 use http::HeaderValue;
+use proxy_http::{
+    http1::response::{LocalResponse, PLAIN_TEXT},
+    info::RequestInfo,
+};
 use proxy_routing::{replicas::sessions::SessionKey, routing::Routing};
 use router_core::{
     preference::Releases,
@@ -13,13 +17,7 @@ use router_core::{
     router::MediaReports,
 };
 
-use crate::{
-    meetings::Meetings,
-    request::{
-        http1::response::{LocalResponse, PLAIN_TEXT},
-        info::RequestInfo,
-    },
-};
+use crate::meetings::Meetings;
 
 /// Minimum interval at which a participant's report is sent to the other replicas.
 const SHARE_INTERVAL: Duration = Duration::from_secs(1);

@@ -3,6 +3,11 @@
 use std::sync::Arc;
 
 use futures_util::future::BoxFuture;
+use proxy_http::{
+    http1::response::LocalResponse,
+    info::RequestInfo,
+    meetings::{MeetingHooks, XmppHooks},
+};
 use proxy_routing::routing::Routed;
 use router_core::{
     preference::Releases,
@@ -13,11 +18,6 @@ use router_core::{
 use crate::{
     media_loss,
     meetings::Meetings,
-    request::{
-        http1::response::LocalResponse,
-        info::RequestInfo,
-        meetings::{MeetingHooks, XmppHooks},
-    },
     xmpp::{self, XmppSession},
 };
 

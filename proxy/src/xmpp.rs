@@ -15,6 +15,14 @@ use std::{io, sync::Arc, task::Context, time::Duration};
 
 use futures_util::future::BoxFuture;
 use proxy_base::prediction::{Prediction, Reason, Scenario};
+use proxy_http::{
+    http1::transport::Transport,
+    info::RequestInfo,
+    join_steps::party,
+    limits::Reservation,
+    meetings::{LostSession, XmppHooks},
+    tunnel::frames::FrameScanner,
+};
 use proxy_routing::{routing::Routed, shards::connect::ShardStream, tunnel_registry::HealthChange};
 use router_core::{
     room::RoomKey,
@@ -29,17 +37,7 @@ use self::{
     ping::Ping,
     rejoin::{Participant, frame},
 };
-use crate::{
-    meetings::Meetings,
-    request::{
-        http1::transport::Transport,
-        info::RequestInfo,
-        join_steps::party,
-        limits::Reservation,
-        meetings::{LostSession, XmppHooks},
-        tunnel::frames::FrameScanner,
-    },
-};
+use crate::meetings::Meetings;
 
 /// A filter for the tunnels also shows these messages.
 const LOG_TARGET: &str = "proxy::request::tunnel::xmpp";

@@ -10,13 +10,13 @@ use proxy_base::{
     metrics::{Counters, Success},
 };
 use proxy_config::account_key::AccountKey;
-use proxy_routing::replicas::{ClusterHandle, challenges::Challenges};
-
-use super::{domain::Domain, issued::Issued, schedule::History, store};
-use crate::request::{
+use proxy_http::{
     ProxyState,
     tls::{Tls, cert_store::ManagedCertificate},
 };
+use proxy_routing::replicas::{ClusterHandle, challenges::Challenges};
+
+use super::{domain::Domain, issued::Issued, schedule::History, store};
 
 /// The metrics `roompin_acme_*`.
 pub(crate) struct AcmeMetrics {

@@ -5,6 +5,7 @@ use std::{io, net::SocketAddr, sync::Arc, time::Duration};
 use anyhow::Context;
 use proxy_base::{clock::Clock, events::Events, metrics::Metrics};
 use proxy_config::{Config, secret};
+use proxy_http::{tls::Tls, workers};
 use proxy_routing::{
     replicas::mesh::{Mesh, MeshConfig},
     shards::updates,
@@ -22,7 +23,6 @@ use super::Start;
 use crate::{
     acme,
     media::MediaPort,
-    request::{tls::Tls, workers},
     upgrade::{hand_over::Snapshots, socket::UpgradeSocket, takeover::Takeover, wire::Role},
 };
 

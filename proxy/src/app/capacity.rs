@@ -4,10 +4,10 @@
 use std::fs;
 
 use proxy_config::{Config, Front, defaults};
+use proxy_http::limits::Capacity;
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 
 use super::memory;
-use crate::request::limits::Capacity;
 
 /// File descriptors reserved for other uses: listeners, pooled connections, health checks, the mesh and the admin port.
 const RESERVED_FILES: u64 = 1024;

@@ -5,6 +5,11 @@ use std::sync::{Arc, OnceLock};
 use anyhow::Context;
 use proxy_base::{liveness::TASKS, readiness::Readiness};
 use proxy_config::{Config, Extensions, secret, shard_tls::ClientTls};
+use proxy_http::{
+    ProxyState, list_reload,
+    tls::{Tls, cert_store::CertificateStatus},
+    workers::{self, Worker},
+};
 use proxy_routing::{
     moves::Moves,
     replicas::{membership::Membership, sessions::SuspendedSessions},
@@ -25,11 +30,6 @@ use crate::{
     admin::{AdminParts, AdminState},
     findings::CertificateRow,
     meeting_check::{Checker, MeetingCheck},
-    request::{
-        ProxyState, list_reload,
-        tls::{Tls, cert_store::CertificateStatus},
-        workers::{self, Worker},
-    },
     shard_module::{Modules, follow_shards},
 };
 

@@ -3,11 +3,11 @@
 use std::{sync::Arc, time::Duration};
 
 use proxy_base::{local_error, log};
+use proxy_http::ProxyState;
 use router_core::time::Timestamp;
 use tokio::time::{Instant, Interval, MissedTickBehavior, interval};
 
 use super::memory;
-use crate::request::ProxyState;
 
 /// Resolution of the idle timeouts.
 const TICK_INTERVAL: Duration = Duration::from_secs(1);

@@ -6,9 +6,8 @@ use std::{
     path::{Path, PathBuf},
 };
 
+use proxy_http::limits::MemoryUse;
 use proxy_routing::tunnel_registry::older::OlderTunnels;
-
-use crate::request::limits::MemoryUse;
 
 /// Files with a cgroup's limits, for cgroup v2 and v1.
 const LIMIT_FILES: [&str; 3] = ["memory.max", "memory.high", "memory.limit_in_bytes"];

@@ -5,6 +5,7 @@ use std::{io::ErrorKind, path::PathBuf, sync::Arc, time::Duration};
 use common::backoff::Backoff;
 use futures_util::future::join;
 use proxy_base::liveness::TASKS;
+use proxy_http::{ProxyState, limits::Connections};
 use tokio::{
     net::UnixStream,
     sync::watch,
@@ -13,7 +14,6 @@ use tokio::{
 
 use crate::{
     app::shutdown::{GRACE_TIMEOUT, SignalAction, Signals},
-    request::{ProxyState, limits::Connections},
     shard_module::Modules,
     upgrade::{
         link,

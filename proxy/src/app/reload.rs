@@ -10,6 +10,7 @@ use proxy_base::{
     log::LogHandle,
 };
 use proxy_config::{Checked, Config, Extensions, secret, shard_tls::ClientTls};
+use proxy_http::{ProxyState, limits::Capacity, settings::Settings, tls::Tls};
 use proxy_routing::{
     replicas::{ClusterHandle, mesh::Keys},
     shards::{
@@ -23,7 +24,6 @@ use crate::{
     acme::{self, Acme},
     admin::{AdminState, RefusedReload},
     media::MediaRouter,
-    request::{ProxyState, limits::Capacity, settings::Settings, tls::Tls},
 };
 
 /// Handles to the components that a reload updates.

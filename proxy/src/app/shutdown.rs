@@ -5,17 +5,14 @@ use std::{sync::Arc, time::Duration};
 
 use anyhow::Context;
 use proxy_config::Shutdown;
+use proxy_http::{ProxyState, limits::Connections};
 use tokio::{
     signal::unix::{Signal, SignalKind, signal},
     sync::watch,
     time::Instant,
 };
 
-use crate::{
-    media::MediaRouter,
-    request::{ProxyState, limits::Connections},
-    upgrade::sockets::Sockets,
-};
+use crate::{media::MediaRouter, upgrade::sockets::Sockets};
 
 /// Extra time after the drain window for closing handshakes that are in progress.
 pub(super) const GRACE_TIMEOUT: Duration = Duration::from_secs(3);

@@ -11,6 +11,16 @@ use proxy_base::{
     readiness::Readiness,
 };
 use proxy_config::{Config, Extensions};
+use proxy_http::{
+    ProxyState,
+    forward::PingoraHooks,
+    limits::{Budgets, Capacity, Connections, Limits},
+    pool::Pool,
+    serve::{ConnectionHandler, listen::accept},
+    settings::Settings,
+    tls::Tls,
+    workers::Worker,
+};
 use proxy_routing::{
     moves::Moves,
     replicas::{ClusterParts, membership::Membership, mesh::Mesh, metrics::ReplicaMetrics},
@@ -43,16 +53,6 @@ use crate::{
     media::{MediaParts, MediaPort, MediaRouter},
     meeting_check::MeetingCheck,
     meetings::Meetings,
-    request::{
-        ProxyState,
-        forward::PingoraHooks,
-        limits::{Budgets, Capacity, Connections, Limits},
-        pool::Pool,
-        serve::{ConnectionHandler, listen::accept},
-        settings::Settings,
-        tls::Tls,
-        workers::Worker,
-    },
     upgrade::{hand_over::Snapshots, socket::UpgradeSocket, sockets::Sockets, state, takeover::Takeover},
 };
 

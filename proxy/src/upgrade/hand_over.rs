@@ -4,6 +4,7 @@ use std::{io, sync::Arc, time::Duration};
 
 use anyhow::Context;
 use proxy_base::{carry::Owner, liveness::TASKS};
+use proxy_http::ProxyState;
 use proxy_routing::{
     replicas::membership::Membership,
     snapshot::{OverrideStore, SnapshotWriter},
@@ -21,7 +22,7 @@ use super::{
     state,
     wire::{self, Message, Role},
 };
-use crate::{admin::AdminState, request::ProxyState, upgrade::sockets::Sockets};
+use crate::{admin::AdminState, upgrade::sockets::Sockets};
 
 /// Timeout for the new process to become ready, which includes discovering its shards.
 const READY_TIMEOUT: Duration = Duration::from_secs(30);

@@ -8,6 +8,7 @@ use std::{
 };
 
 use proxy_base::liveness::TASKS;
+use proxy_http::ProxyState;
 use proxy_routing::{
     routing::{
         Routing,
@@ -27,7 +28,6 @@ use tokio::{
 };
 
 use super::wire::{self, Frame, Message};
-use crate::request::ProxyState;
 
 /// Interval between the old process's tunnel reports, which keep pins alive in the serving process.
 const REPORT_INTERVAL: Duration = Duration::from_secs(1);

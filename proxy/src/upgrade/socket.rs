@@ -16,6 +16,7 @@ use std::{
 };
 
 use proxy_base::liveness::TASKS;
+use proxy_http::ProxyState;
 use tokio::{
     net::{UnixListener, UnixStream},
     sync::mpsc,
@@ -26,7 +27,7 @@ use super::{
     released::StateFormat,
     wire::{self, Intent, Message, PROTOCOL},
 };
-use crate::{request::ProxyState, upgrade::link};
+use crate::upgrade::link;
 
 /// Timeout for a client's hello.
 const HELLO_TIMEOUT: Duration = Duration::from_secs(2);

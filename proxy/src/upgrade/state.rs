@@ -1,9 +1,10 @@
 //! Lists the owners whose state the next process takes over.
 
 use proxy_base::carry::Owner;
+use proxy_http::ProxyState;
 use proxy_routing::routing::Routing;
 
-use crate::{admin::AdminState, meeting_check::MeetingCheck, request::ProxyState};
+use crate::{admin::AdminState, meeting_check::MeetingCheck};
 
 /// Returns the owners whose state is sent before the next process starts to check the shards.
 pub(crate) fn early_owners(meeting_check: &MeetingCheck) -> [&dyn Owner; 1] {

@@ -5,6 +5,7 @@ use std::{io, net::SocketAddr, path::Path, sync::Arc, time::Duration};
 use anyhow::Context;
 use proxy_base::{carry::Owner, clock::Clock};
 use proxy_config::{Probes, Upgrade};
+use proxy_http::ProxyState;
 use proxy_routing::{routing::Routing, snapshot::addresses};
 use router_core::{
     registry::ShardInput,
@@ -17,7 +18,6 @@ use tokio::net::TcpListener;
 use super::{predecessor::Predecessor, state, wire::Role};
 use crate::{
     admin::AdminState,
-    request::ProxyState,
     upgrade::{link, socket::UpgradeSocket, sockets::Sockets},
 };
 

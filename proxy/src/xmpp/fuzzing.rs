@@ -1,7 +1,8 @@
 //! The fuzz target for the observer.
 
+use proxy_http::tunnel::{self, frames::text_frame};
+
 use super::observer::Observer;
-use crate::request::tunnel::{self, frames::text_frame};
 
 /// Checks the frame scanner and the observer, which read the same bytes.
 pub(crate) fn frames(data: &[u8]) {

@@ -239,10 +239,10 @@ fn has(bytes: &[u8], text: &str) -> bool {
 #[cfg(test)]
 mod tests {
     use proxy_base::{clock::Clock, metrics::Metrics};
+    use proxy_http::tunnel::frames::text_frame;
     use router_core::shard::ShardId;
 
     use super::*;
-    use crate::request::tunnel::frames::text_frame;
 
     /// Returns the verdict after three guests have each sent a conference request, received `stanzas` and
     /// disconnected. A host joins after each guest.

@@ -2,7 +2,7 @@
 
 use std::borrow::Cow;
 
-use crate::request::tunnel::frames::{FrameScanner, payload_of};
+use proxy_http::tunnel::frames::{FrameScanner, payload_of};
 
 /// Bytes that are kept of each message. The stanzas that the proxy reads take less than 4 KiB.
 pub(super) const MAX_MESSAGE_BYTES: usize = 32 * 1024;
@@ -100,8 +100,9 @@ fn append_payload(frames: &mut &[u8], text: &mut Vec<u8>) -> Option<()> {
 
 #[cfg(test)]
 mod tests {
+    use proxy_http::tunnel::frames::text_frame;
+
     use super::*;
-    use crate::request::tunnel::frames::text_frame;
 
     #[test]
     fn messages_are_the_same_however_the_input_is_split() {

@@ -4,16 +4,14 @@
 //! hangs up.
 
 use proxy_base::prediction::Reason;
+use proxy_http::{info::RequestInfo, tunnel::frames::text_frame};
 use router_core::room::RoomName;
 
 use super::{
     evidence::{Evidence, Verdict},
     observer::Observer,
 };
-use crate::{
-    meeting_check::RejoinPolicy,
-    request::{info::RequestInfo, tunnel::frames::text_frame},
-};
+use crate::meeting_check::RejoinPolicy;
 
 /// What the proxy knows about a client from its upgrade request.
 #[derive(Debug)]
@@ -141,14 +139,12 @@ fn escape(text: &str) -> String {
 mod tests {
     use loadtest::xmpp::xml::Element;
     use proptest::prelude::*;
+    use proxy_http::tunnel::frames::text_of;
     use router_core::room::{Request, Target, classify};
 
     use super::*;
-    use crate::{
-        request::tunnel::frames::text_of,
-        xmpp::observer::tests::{
-            E2EE, ROOM, change, moderation, open, other_presence, own_presence, play, rules, share,
-        },
+    use crate::xmpp::observer::tests::{
+        E2EE, ROOM, change, moderation, open, other_presence, own_presence, play, rules, share,
     };
 
     fn participant(path: &str, user_agent: &str) -> Participant {

@@ -8,6 +8,15 @@
 use std::{io, time::Duration};
 
 use proxy_base::metrics::GaugeGuard;
+use proxy_http::{
+    grace::{POLL_INTERVAL, RESTART_TIMEOUT},
+    info::RequestInfo,
+    meetings::XmppHooks,
+    tunnel::{
+        frames::{FrameScanner, text_frame, text_of},
+        handshake::send,
+    },
+};
 use proxy_routing::{replicas::sessions::SessionKey, routing::Routing};
 use router_core::{room::RoomKey, shard::ShardId, time::Timestamp};
 use tokio::{
@@ -21,19 +30,7 @@ use super::{
     log_reload,
     observer::Observer,
 };
-use crate::{
-    meetings::Meetings,
-    request::{
-        grace::{POLL_INTERVAL, RESTART_TIMEOUT},
-        info::RequestInfo,
-        meetings::XmppHooks,
-        tunnel::{
-            frames::{FrameScanner, text_frame, text_of},
-            handshake::send,
-        },
-    },
-    shard_module::Uptime,
-};
+use crate::{meetings::Meetings, shard_module::Uptime};
 
 /// A filter for the tunnels also shows these messages.
 const LOG_TARGET: &str = "proxy::request::tunnel::xmpp::resumption";

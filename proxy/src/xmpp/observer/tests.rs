@@ -1,5 +1,7 @@
+use proxy_http::tunnel::frames::text_frame;
+
 use super::*;
-use crate::{request::tunnel::frames::text_frame, xmpp::messages::MAX_MESSAGE_BYTES};
+use crate::xmpp::messages::MAX_MESSAGE_BYTES;
 
 pub(in crate::xmpp) const ROOM: &str = "board@muc.test";
 pub(in crate::xmpp) const E2EE: &str = "<jitsi_participant_e2ee.enabled>true</jitsi_participant_e2ee.enabled>";

@@ -1,0 +1,173 @@
+//! The parts of a request that routes and the access log use, in the same form for HTTP/1 and HTTP/2.
+
+use std::{borrow::Cow, net::IpAddr};
+
+use ipnet::IpNet;
+use percent_encoding::percent_decode;
+use router_core::room::Request;
+
+use super::{
+    http1::head::{Framing, Head},
+    limits,
+};
+
+/// Maximum length of a received `X-Request-Id` that the proxy uses as the request's ID.
+const MAX_REQUEST_ID: usize = 128;
+
+/// A view of a request head. An absent header is empty.
+#[derive(Debug, Default)]
+pub struct RequestInfo<'a> {
+    pub method: &'a [u8],
+    /// Path, query and referer.
+    pub url: Request<'a>,
+    /// `Host` or `:authority`, with any port.
+    pub host: &'a [u8],
+    /// Whether servers could disagree about the request's host or path; see [`Head::is_ambiguous`].
+    pub is_ambiguous: bool,
+    /// Whether the request has already passed through this process.
+    pub is_loop: bool,
+    /// The declared length of the body, or 0.
+    pub content_length: u64,
+    pub user_agent: &'a [u8],
+    pub request_id: &'a [u8],
+    pub traceparent: &'a [u8],
+    /// The values of all `X-Forwarded-For` headers as one list.
+    pub forwarded_for: Cow<'a, [u8]>,
+    pub forwarded_proto: &'a [u8],
+    pub forwarded_host: &'a [u8],
+    /// The whole head, for headers that are rarely needed.
+    pub bytes: &'a [u8],
+}
+
+impl<'a> RequestInfo<'a> {
+    /// Creates the view of an HTTP/1 head and the bytes that it was parsed from.
+    pub(crate) fn from_head(head: &Head, bytes: &'a [u8]) -> Self {
+        let headers = &head.headers;
+        let value = |range: &std::ops::Range<usize>| &bytes[range.clone()];
+        Self {
+            method: head.method(bytes),
+            url: head.routing_input(bytes),
+            host: value(&headers.host),
+            is_ambiguous: head.is_ambiguous,
+            is_loop: head.is_loop,
+            content_length: if let Framing::Length(length) = head.framing { length } else { 0 },
+            user_agent: value(&headers.user_agent),
+            request_id: value(&headers.request_id),
+            traceparent: value(&headers.traceparent),
+            forwarded_for: match headers.has_several_forwarded_for {
+                true => values(bytes, b"x-forwarded-for:").collect::<Vec<_>>().join(&b',').into(),
+                false => value(&headers.forwarded_for).into(),
+            },
+            forwarded_proto: value(&headers.forwarded_proto),
+            forwarded_host: value(&headers.forwarded_host),
+            bytes,
+        }
+    }
+
+    pub(crate) fn wants_page(&self) -> bool {
+        wants_page(self.method, values(self.bytes, b"accept:"))
+    }
+
+    pub fn is_from_browser(&self) -> bool {
+        self.user_agent.starts_with(b"Mozilla/")
+    }
+
+    /// Returns the raw value of the first query parameter that starts with `prefix`.
+    pub fn parameter(&self, prefix: &[u8]) -> Option<&'a [u8]> {
+        self.url.query?.split(|&byte| byte == b'&').find_map(|pair| pair.strip_prefix(prefix))
+    }
+
+    /// Like [`Self::parameter`], with percent-encoding removed. Returns `None` if the result is not UTF-8.
+    pub fn decoded_parameter(&self, prefix: &[u8]) -> Option<Cow<'a, str>> {
+        percent_decode(self.parameter(prefix)?).decode_utf8().ok()
+    }
+
+    /// Returns the client's address; see [`limits::client_address`].
+    pub(crate) fn client_address(&self, peer: IpAddr, trusted: &[IpNet]) -> Option<IpAddr> {
+        limits::client_address(peer, &self.forwarded_for, trusted)
+    }
+
+    /// Returns the request's ID: its `X-Request-Id`, the trace ID of its `traceparent`, or else `generated`. Invalid
+    /// values are skipped.
+    pub(crate) fn id<'s>(&'s self, generated: &'s GeneratedId) -> &'s [u8] {
+        let is_valid =
+            (1..=MAX_REQUEST_ID).contains(&self.request_id.len()) && self.request_id.iter().all(u8::is_ascii_graphic);
+        if is_valid {
+            return self.request_id;
+        }
+
+        trace_id(self.traceparent).unwrap_or(&generated.0)
+    }
+}
+
+/// A random request ID of 32 hexadecimal digits, for a request that has none.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct GeneratedId([u8; 32]);
+
+impl GeneratedId {
+    pub(crate) fn random() -> Self {
+        let bytes = rand::random::<u128>().to_le_bytes();
+        let digit = |nibble: u8| b"0123456789abcdef"[usize::from(nibble & 0xf)];
+
+        let mut digits = [0; 32];
+        for (pair, byte) in digits.chunks_exact_mut(2).zip(bytes) {
+            pair[0] = digit(byte >> 4);
+            pair[1] = digit(byte);
+        }
+        Self(digits)
+    }
+}
+
+/// Returns the trace ID in a `traceparent` header (W3C Trace Context §3.2).
+fn trace_id(traceparent: &[u8]) -> Option<&[u8]> {
+    let id = traceparent.get(2..36)?.strip_prefix(b"-")?.strip_suffix(b"-")?;
+    let is_hex = id.iter().all(|byte| matches!(byte, b'0'..=b'9' | b'a'..=b'f'));
+    (is_hex && id.iter().any(|byte| *byte != b'0')).then_some(id)
+}
+
+/// Returns the values of a header in a validated head. `prefix` is its name and a colon.
+fn values<'a>(head: &'a [u8], prefix: &[u8]) -> impl Iterator<Item = &'a [u8]> {
+    let lines = head.split(|&byte| byte == b'\n').skip(1).filter_map(|line| line.split_at_checked(prefix.len()));
+    lines.filter(|(name, _)| name.eq_ignore_ascii_case(prefix)).map(|(_, value)| value.trim_ascii())
+}
+
+/// Returns whether a browser would display the response, given the values of `Accept`.
+pub(super) fn wants_page<'a>(method: &[u8], mut accepted: impl Iterator<Item = &'a [u8]>) -> bool {
+    method == b"GET" && accepted.any(|value| value.starts_with(b"text/html"))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::http1::head;
+
+    fn with_headers<T>(headers: &str, read: impl FnOnce(&RequestInfo<'_>) -> T) -> T {
+        let bytes = format!("GET / HTTP/1.1\r\nHost: x\r\n{headers}\r\n").into_bytes();
+        read(&RequestInfo::from_head(&head::parse(&bytes).unwrap(), &bytes))
+    }
+
+    #[test]
+    fn request_id_is_the_first_valid_candidate() {
+        let trace = "4bf92f3577b34da6a3ce929d0e0e4736";
+        let traceparent = |id: &str| format!("traceparent: 00-{id}-00f067aa0ba902b7-01\r\n");
+        let generated = GeneratedId::random();
+        let own = str::from_utf8(&generated.0).unwrap();
+        for (headers, expected) in [
+            (format!("{}X-Request-ID: abc-1\r\n", traceparent(trace)), "abc-1"),
+            (format!("{}X-Request-ID: a b\r\n", traceparent(trace)), trace),
+            (format!("X-Request-ID: {}\r\n", "a".repeat(129)), own),
+            (traceparent(&"0".repeat(32)), own),
+            (traceparent(&trace[1..]), own),
+            ("X-Request-ID:\r\n".into(), own),
+        ] {
+            assert_eq!(with_headers(&headers, |info| info.id(&generated).to_vec()), expected.as_bytes(), "{headers}");
+        }
+        assert!(own.bytes().all(|byte| byte.is_ascii_hexdigit()) && GeneratedId::random().0 != generated.0);
+    }
+
+    #[test]
+    fn repeated_forwarded_for_headers_form_one_list() {
+        let headers = "x-FORWARDED-for:\r\nX-Forwarded-Fort: 9.9.9.9\r\nX-Forwarded-For: 1.1.1.1, 2.2.2.2 \r\n";
+        assert_eq!(with_headers(headers, |info| info.forwarded_for.to_vec()), b",1.1.1.1, 2.2.2.2");
+    }
+}
