@@ -38,6 +38,7 @@ use parking_lot::Mutex;
 pub use proxy_base::readiness::Readiness;
 use proxy_base::{liveness::TASKS, metrics};
 use proxy_config::{Config, Extensions};
+use proxy_meetings::{meeting_check::MeetingCheck, shard_module::Modules};
 use proxy_routing::{
     routing::Routing,
     shards::{connect::Connector, updates::ShardUpdates},
@@ -61,8 +62,6 @@ use crate::{
     findings::{self, CertificateRow},
     haproxy::HaproxyHandle,
     media::{MediaMetrics, View},
-    meeting_check::MeetingCheck,
-    shard_module::Modules,
 };
 
 /// Maximum size of a request body. Bodies contain only a shard name or a weight.

@@ -21,7 +21,7 @@ fuzz_targets! {
     /// Fuzzes the chunked body decoder.
     chunks = proxy_http::http1::fuzzing::chunks;
     /// Fuzzes the WebSocket frame parser.
-    ws_frames = crate::xmpp::fuzzing::frames;
+    ws_frames = proxy_meetings::xmpp::fuzzing::frames;
     /// Fuzzes the forwarding of a client's upgrade request to a shard.
     upgrade = proxy_http::tunnel::fuzzing::upgrade;
     /// Fuzzes the parser for a shard's response to an upgrade.

@@ -13,13 +13,7 @@ mod findings;
 pub mod fuzzing;
 mod haproxy;
 mod media;
-mod media_loss;
-mod meeting_check;
-mod meeting_hooks;
-mod meetings;
 mod public;
-mod shard_module;
 mod upgrade;
-mod xmpp;
 
 pub use self::public::*;

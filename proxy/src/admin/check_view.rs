@@ -5,11 +5,11 @@ use proxy_base::{
     joining::{Counts, Step},
     metrics::JoinRecorder,
 };
+use proxy_meetings::shard_module::Status;
 use router_core::{shard::ShardState, shard_set::Shard};
 use serde::Serialize;
 
 use super::AdminState;
-use crate::shard_module::Status;
 
 /// In all fields, `null` means "not checked".
 #[derive(Serialize)]

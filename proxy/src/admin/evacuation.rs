@@ -9,6 +9,7 @@ use std::{collections::HashMap, sync::Arc, time::Duration};
 
 use parking_lot::Mutex;
 use proxy_base::events::{Category, Severity};
+use proxy_meetings::shard_module::Modules;
 use proxy_routing::{
     replicas::ClusterHandle,
     routing::Routing,
@@ -29,7 +30,6 @@ use tokio::{
 };
 
 use self::backpressure::Backpressure;
-use crate::shard_module::Modules;
 
 /// Participants per second that an evacuation moves by default.
 pub(super) const DEFAULT_RATE: u32 = 20;

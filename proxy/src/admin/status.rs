@@ -15,6 +15,7 @@ use proxy_base::{
     clock::Clock,
     metrics::{FrontRefusal, Label, Success},
 };
+use proxy_meetings::shard_module::Attendance;
 use proxy_routing::replicas::reports::Setup;
 use router_core::{
     shard::{ShardName, ShardState},
@@ -24,10 +25,7 @@ use router_core::{
 use serde::{Deserialize, Serialize};
 
 use super::{AdminState, api::ApiError, check_view::CheckView, evacuation::runs_elsewhere, predict::Cached};
-use crate::{
-    findings::{Evaluator, Facts, Losses, ProcessFacts, ReplicaFacts, Settings, ShardFacts, Verdict},
-    shard_module::Attendance,
-};
+use crate::findings::{Evaluator, Facts, Losses, ProcessFacts, ReplicaFacts, Settings, ShardFacts, Verdict};
 
 /// Length of one counting period. An event counts as recent during its own period and the next one.
 const PERIOD: Duration = Duration::from_secs(60);

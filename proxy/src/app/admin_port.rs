@@ -79,7 +79,7 @@ mod tests {
     async fn exiting_process_serves_request_in_transit() {
         let routing = Arc::new(fixtures::routing(&[]));
         let updates = fixtures::updates(&routing);
-        let modules = crate::shard_module::Modules::new(&routing);
+        let modules = proxy_meetings::shard_module::Modules::new(&routing);
         let state =
             AdminState::from(AdminParts { routing, modules, updates, readiness: Readiness::new([]), token: None });
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();

@@ -10,6 +10,10 @@ use proxy_http::{
     tls::{Tls, cert_store::CertificateStatus},
     workers::{self, Worker},
 };
+use proxy_meetings::{
+    meeting_check::{Checker, MeetingCheck},
+    shard_module::{Modules, follow_shards},
+};
 use proxy_routing::{
     moves::Moves,
     replicas::{membership::Membership, sessions::SuspendedSessions},
@@ -29,8 +33,6 @@ use super::{bind::Base, haproxy, housekeeping};
 use crate::{
     admin::{AdminParts, AdminState},
     findings::CertificateRow,
-    meeting_check::{Checker, MeetingCheck},
-    shard_module::{Modules, follow_shards},
 };
 
 /// Capacity of the shard input channel. When it is full, backpressure slows down health checks and discovery.

@@ -6,6 +6,7 @@ use common::backoff::Backoff;
 use futures_util::future::join;
 use proxy_base::liveness::TASKS;
 use proxy_http::{ProxyState, limits::Connections};
+use proxy_meetings::shard_module::Modules;
 use tokio::{
     net::UnixStream,
     sync::watch,
@@ -14,7 +15,6 @@ use tokio::{
 
 use crate::{
     app::shutdown::{GRACE_TIMEOUT, SignalAction, Signals},
-    shard_module::Modules,
     upgrade::{
         link,
         new_process::NewProcess,

@@ -21,6 +21,7 @@ use proxy_http::{
     tls::Tls,
     workers::Worker,
 };
+use proxy_meetings::{meeting_check::MeetingCheck, meetings::Meetings};
 use proxy_routing::{
     moves::Moves,
     replicas::{ClusterParts, membership::Membership, mesh::Mesh, metrics::ReplicaMetrics},
@@ -51,8 +52,6 @@ use crate::{
     admin::ReloadRequest,
     haproxy::metrics::PeeringMetrics,
     media::{MediaParts, MediaPort, MediaRouter},
-    meeting_check::MeetingCheck,
-    meetings::Meetings,
     upgrade::{hand_over::Snapshots, socket::UpgradeSocket, sockets::Sockets, state, takeover::Takeover},
 };
 

@@ -3,13 +3,13 @@
 use std::time::Duration;
 
 use proxy_config::certificate::Validity;
+use proxy_meetings::meeting_check::{Audit, TurnCheck, TurnResult};
 
 use super::{
     Finding,
     Severity::{Critical, Info, Warning},
     process::describe_expiry,
 };
-use crate::meeting_check::{Audit, TurnCheck, TurnResult};
 
 /// Grace period for a TURN server that fails, because coturn restarts at each renewal. It covers a second check.
 const RESTART_DELAY: Duration = Duration::from_secs(30);

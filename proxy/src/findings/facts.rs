@@ -13,6 +13,10 @@ use proxy_base::{
     prediction::Prediction,
 };
 use proxy_config::{Config, Extensions, Jitsi, Route, RouteAction};
+use proxy_meetings::{
+    meeting_check::{Assessment, Audit, RejoinPolicy},
+    shard_module::{Attendance, Health, ShardReport, Status},
+};
 use proxy_routing::{
     replicas::{
         mesh::Outcome,
@@ -24,10 +28,6 @@ use router_core::{shard::ShardState, shard_set::Shard};
 use serde::Serialize;
 
 use super::incidents::{Condition, DETECTION_DELAY, Losses};
-use crate::{
-    meeting_check::{Assessment, Audit, RejoinPolicy},
-    shard_module::{Attendance, Health, ShardReport, Status},
-};
 
 /// The shared settings that determine a request's room. If they differ between replicas, rooms split.
 pub(super) const ROOM_SETTINGS: [&str; 2] = ["rooms.parameter", "rooms.other_parameters"];

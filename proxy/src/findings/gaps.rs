@@ -2,12 +2,13 @@
 
 use std::time::Duration;
 
+use proxy_meetings::{meeting_check::Application, shard_module::Status};
+
 use super::{
     Finding, Settings,
     Severity::{Info, Warning},
     ShardFacts,
 };
-use crate::{meeting_check::Application, shard_module::Status};
 
 /// Grace period in which the meeting check downloads a shard's web application.
 const DOWNLOAD_DELAY: Duration = Duration::from_secs(20);

@@ -5,6 +5,7 @@ use std::{
     time::Duration,
 };
 
+use proxy_meetings::shard_module::Attendance;
 use router_core::{shard::ShardName, time::Timestamp};
 use serde::{Deserialize, Serialize};
 
@@ -14,7 +15,6 @@ use super::{
     count,
     returns::{ReturnCount, Returns, Sessions},
 };
-use crate::shard_module::Attendance;
 
 /// Time after its end for which a failure is reported.
 const INCIDENT_TTL: Duration = Duration::from_secs(3600);

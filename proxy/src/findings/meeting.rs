@@ -3,16 +3,16 @@
 use std::time::Duration;
 
 use proxy_config::{Jitsi, Login};
+use proxy_meetings::{
+    meeting_check::{Assessment, Fault, Obstacle, SiteConfig},
+    shard_module::Health,
+};
 
 use super::{
     Finding, Settings,
     Severity::{Critical, Info, Warning},
     ShardFacts,
     gaps::{self, Gap},
-};
-use crate::{
-    meeting_check::{Assessment, Fault, Obstacle, SiteConfig},
-    shard_module::Health,
 };
 
 /// Grace period for an unverified login, in which the meeting check verifies it again after nginx or Prosody restarts.

@@ -5,11 +5,11 @@
 
 use std::{collections::HashMap, ops::Add, time::Duration};
 
+use proxy_meetings::shard_module::Attendance;
 use router_core::time::Timestamp;
 use serde::{Deserialize, Serialize};
 
 use super::count;
-use crate::shard_module::Attendance;
 
 /// Time after the start of a failure in which returns are counted.
 const COUNT_TIMEOUT: Duration = Duration::from_secs(600);

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use proxy_base::metrics::CheckFailure;
+use proxy_meetings::{meeting_check::LOOP_CURE, shard_module::Status};
 use router_core::{shard::ShardState, shard_set::CheckProblem};
 
 use super::{
@@ -10,7 +11,6 @@ use super::{
     Severity::{Critical, Info, Warning},
     ShardFacts, audit, gaps, joins, meeting,
 };
-use crate::{meeting_check::LOOP_CURE, shard_module::Status};
 
 /// Grace period in which all replicas notice the same failure, and in which the first check results arrive.
 const SETTLING_DELAY: Duration = Duration::from_secs(5);

@@ -3,6 +3,7 @@
 use std::io;
 
 use proxy_config::Probes;
+use proxy_meetings::shard_module::{Modules, TransferredRecord};
 use proxy_routing::routing::Routing;
 use router_core::{
     registry::{ProbeKind, ShardInput},
@@ -11,7 +12,6 @@ use router_core::{
 use tokio::net::UnixStream;
 
 use super::wire::{self, Message};
-use crate::shard_module::{Modules, TransferredRecord};
 
 /// The form in which a new process understands state.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

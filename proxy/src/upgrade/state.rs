@@ -2,9 +2,10 @@
 
 use proxy_base::carry::Owner;
 use proxy_http::ProxyState;
+use proxy_meetings::meeting_check::MeetingCheck;
 use proxy_routing::routing::Routing;
 
-use crate::{admin::AdminState, meeting_check::MeetingCheck};
+use crate::admin::AdminState;
 
 /// Returns the owners whose state is sent before the next process starts to check the shards.
 pub(crate) fn early_owners(meeting_check: &MeetingCheck) -> [&dyn Owner; 1] {
@@ -64,12 +65,12 @@ pub(crate) fn late_owners(admin: &AdminState) -> [&dyn Owner; 1] {
 #[cfg(test)]
 mod tests {
     use proxy_base::carry::Carry;
+    use proxy_meetings::shard_module::Modules;
     use proxy_routing::{replicas::sessions::SuspendedSessions, shards::updates::ShardUpdates};
     use serde_json::Value;
     use testkit::repository::{read, released};
 
     use super::*;
-    use crate::shard_module::Modules;
 
     /// Returns whether all fields of `old` have the same values in `new`.
     fn is_contained(old: &Value, new: &Value) -> bool {

@@ -14,6 +14,7 @@ use std::{
     os::fd::{AsFd, OwnedFd},
 };
 
+use proxy_meetings::shard_module::TransferredRecord;
 use proxy_routing::{
     replicas::sessions::CarriedSession,
     routing::decider::{Query, QueryResult},
@@ -28,8 +29,6 @@ use tokio::{
     io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt, Interest},
     net::UnixStream,
 };
-
-use crate::shard_module::TransferredRecord;
 
 /// Protocol version. A handover requires the same version on both sides. Increment it for every change that the other
 /// side would misread.

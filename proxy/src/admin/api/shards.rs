@@ -14,6 +14,7 @@ use proxy_base::{
     events::{Category, Severity},
     metrics::{Direction, RecentStatus},
 };
+use proxy_meetings::{meeting_check::MeetingCheck, shard_module::Status};
 use router_core::{
     agent_check::{AgentAdmin, AgentWeight, MAX_WEIGHT},
     registry::ShardInput,
@@ -23,13 +24,9 @@ use router_core::{
 use serde::{Deserialize, Serialize};
 
 use super::ApiError;
-use crate::{
-    admin::{
-        AdminState,
-        evacuation::{self, Evacuation},
-    },
-    meeting_check::MeetingCheck,
-    shard_module::Status,
+use crate::admin::{
+    AdminState,
+    evacuation::{self, Evacuation},
 };
 
 /// API representation of a shard.

@@ -3,6 +3,7 @@
 use std::path::{Path, PathBuf};
 
 use proxy_config::defaults;
+use proxy_meetings::meeting_check::Application;
 
 use super::{
     Plan,
@@ -10,7 +11,7 @@ use super::{
     inquiry::Shard,
     template::{self, PLAIN_PORT},
 };
-use crate::{cli::DEFAULT_CONFIG, meeting_check::Application};
+use crate::cli::DEFAULT_CONFIG;
 
 pub(super) fn render(plan: &Plan<'_>, written: &Written) -> String {
     // In Docker, this process sees the container's address, which the shards' commands must not name.

@@ -10,10 +10,10 @@ use std::{
 use common::net::is_private;
 use futures_util::future::join_all;
 use proxy_config::{Checked, Jitsi, shard_tls::ClientTls};
+use proxy_meetings::meeting_check::{Access, Survey, SurveyError};
 use proxy_routing::shards::connect::Connector;
 
 use super::{Init, InitError, args::ShardArgument, local, template};
-use crate::meeting_check::{Access, Survey, SurveyError};
 
 /// The ports of Jitsi's Debian packages and of docker-jitsi-meet, in the order of preference. A site has 4444 if a
 /// `stream` server shares 443 with TURN, which would hide the proxy's address.

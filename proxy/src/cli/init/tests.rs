@@ -2,6 +2,7 @@ use std::{fs, os::unix::fs::PermissionsExt, path::Path};
 
 use clap::Parser;
 use proxy_config::{Login, check_without_files};
+use proxy_meetings::meeting_check::{Access, Application, Survey, SurveyError};
 
 use super::{
     args::{ShardArgument, SiteName},
@@ -9,7 +10,6 @@ use super::{
     inquiry::{Attempt, Inquiry, TLS_PORTS, conclude},
     *,
 };
-use crate::meeting_check::{Access, Application, Survey, SurveyError};
 
 #[derive(Parser)]
 struct Command {

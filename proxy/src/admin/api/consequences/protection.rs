@@ -2,14 +2,11 @@
 //! moderation and roles), and how their participants rejoin.
 
 use proxy_base::prediction::Scenario;
+use proxy_meetings::shard_module::{Loss, Status};
 use router_core::{room::RoomKey, shard::ShardName, shard_set::Shard};
 
 use super::Consequences;
-use crate::{
-    admin::AdminState,
-    findings::Forecast,
-    shard_module::{Loss, Status},
-};
+use crate::{admin::AdminState, findings::Forecast};
 
 const LOSSES: &str = "End-to-end encryption ends, and recordings are interrupted. Screen shares and the chat stay \
                       only in pages that rejoin with Roompin's script.";

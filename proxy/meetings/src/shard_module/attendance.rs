@@ -1,0 +1,69 @@
+//! The sessions in each meeting, as the shards list them. They influence only the order of an evacuation.
+
+use std::{
+    collections::{HashMap, HashSet},
+    sync::Arc,
+};
+
+use proxy_base::prediction::{Prediction, Reason, Scenario};
+use router_core::{room::RoomKey, shard::ShardName};
+use serde::Deserialize;
+
+use super::Modules;
+
+#[derive(Clone, Debug, Default, Deserialize)]
+#[serde(default)]
+pub struct Attendance {
+    /// Entries of the form `BROWSER:SESSION`, separated by spaces. Both are hashes, and the first includes the room.
+    pub(super) sessions: Arc<str>,
+    /// The number of participants who use BOSH.
+    bosh: u64,
+    /// Whether a move would interrupt a recording or a breakout room.
+    fragile: bool,
+}
+
+impl Attendance {
+    pub fn sessions(&self) -> impl Iterator<Item = (&str, &str)> {
+        self.sessions.split(' ').filter_map(|entry| entry.split_once(':'))
+    }
+}
+
+impl Modules {
+    /// Returns the meetings of each shard whose module is connected. Modules before 0.3.0 list no sessions, so their
+    /// shards are left out while they have meetings.
+    pub fn attendance(&self) -> HashMap<ShardName, Vec<Attendance>> {
+        let store = self.store.lock();
+        let mut shards: HashMap<_, _> = store.connected().map(|shard| (shard.clone(), Vec::new())).collect();
+
+        for (_, shard, record) in store.reports() {
+            match (&record.attendance, shards.get_mut(shard)) {
+                (Some(attendance), Some(meetings)) => meetings.push(attendance.clone()),
+                _ => drop(shards.remove(shard)),
+            }
+        }
+        shards
+    }
+
+    /// Returns the rooms in which a move would interrupt a recording or a breakout room.
+    pub fn fragile_rooms(&self) -> HashSet<RoomKey> {
+        let store = self.store.lock();
+        let fragile = store.reports().filter(|(.., record)| record.attendance.as_ref().is_some_and(|it| it.fragile));
+        fragile.map(|(room, ..)| room).collect()
+    }
+
+    /// Adds what the sessions in the tunnels cannot: the clients that use BOSH, and the rooms without such a session.
+    pub fn complete(&self, scenario: &Scenario, prediction: &mut Prediction) {
+        let store = self.store.lock();
+
+        for (room, shard, record) in store.reports() {
+            if !record.occupied || !scenario.includes(room, shard) {
+                continue;
+            }
+
+            prediction.add(Reason::Bosh, record.attendance.as_ref().map_or(0, |attendance| attendance.bosh));
+            if !store.keeps_rules(room, None, &scenario.to) {
+                prediction.rooms_losing_rules.insert(room);
+            }
+        }
+    }
+}
