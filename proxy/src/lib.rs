@@ -2,7 +2,6 @@
 //!
 //! The modules are layered, and each imports only from the layers below it. `docs/architecture.md` shows the order.
 
-mod acme;
 #[doc(hidden)]
 pub mod admin;
 mod app;

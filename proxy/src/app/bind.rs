@@ -3,6 +3,7 @@
 use std::{io, net::SocketAddr, sync::Arc, time::Duration};
 
 use anyhow::Context;
+use proxy_acme as acme;
 use proxy_base::{clock::Clock, events::Events, metrics::Metrics};
 use proxy_config::{Config, secret};
 use proxy_http::{tls::Tls, workers};
@@ -21,7 +22,6 @@ use tokio::net::TcpListener;
 
 use super::Start;
 use crate::{
-    acme,
     media::MediaPort,
     upgrade::{hand_over::Snapshots, socket::UpgradeSocket, takeover::Takeover, wire::Role},
 };

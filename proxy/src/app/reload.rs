@@ -4,6 +4,8 @@ mod renames;
 
 use std::{collections::BTreeSet, path::PathBuf, sync::Arc, time::Duration};
 
+use proxy_acme as acme;
+use proxy_acme::Acme;
 use proxy_base::{
     events::{Category, Severity},
     liveness::TASKS,
@@ -21,7 +23,6 @@ use proxy_routing::{
 };
 
 use crate::{
-    acme::{self, Acme},
     admin::{AdminState, RefusedReload},
     media::MediaRouter,
 };

@@ -5,6 +5,7 @@ use std::{path::Path, sync::Arc, time::Duration};
 use anyhow::Context;
 use arc_swap::ArcSwap;
 use pingora::{proxy::http_proxy, server::configuration::ServerConf};
+use proxy_acme::{Acme, AcmeMetrics};
 use proxy_base::{
     events::{Category, Severity},
     liveness::TASKS,
@@ -48,7 +49,6 @@ use super::{
     haproxy, notify,
 };
 use crate::{
-    acme::{Acme, AcmeMetrics},
     admin::ReloadRequest,
     haproxy::metrics::PeeringMetrics,
     media::{MediaParts, MediaPort, MediaRouter},

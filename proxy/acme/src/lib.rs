@@ -3,6 +3,9 @@
 //! Each replica orders and stores its own certificates. The authority may connect to any replica, so each one also
 //! responds to the challenges of all others. An HTTP-01 response depends only on the request and the account key. A
 //! TLS-ALPN-01 challenge must first be shared through [`proxy_routing::replicas::challenges`].
+//!
+//! This crate may use `proxy-http` and the crates below that.
+#![allow(missing_docs, reason = "internal crate: as for private items, a comment must add to the name")]
 
 mod account;
 mod domain;
@@ -26,13 +29,16 @@ use tokio::{
 };
 
 use self::{renewer::Renewer, report::Reporter};
-pub(crate) use self::{report::AcmeMetrics, settings::Settings};
+pub use self::{report::AcmeMetrics, settings::Settings};
+
+/// The start of this crate's log targets. See `common::log_target`.
+const LOG_PREFIX: &str = "proxy::acme";
 
 /// Time for which an exiting process waits for a certificate that is being issued.
 const EXIT_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// Handle to the renewal task. It exists whenever TLS is on, because a reload can add `tls.acme`.
-pub(crate) struct Acme {
+pub struct Acme {
     renewer: Arc<Mutex<Renewer>>,
     settings: watch::Sender<Option<Settings>>,
     stop: watch::Sender<bool>,
@@ -42,7 +48,7 @@ pub(crate) struct Acme {
 impl Acme {
     /// Serves the stored certificates and enables responses to challenges. It does not write files or order
     /// certificates yet, because during an in-place upgrade the old process may still be doing both.
-    pub(crate) async fn load(
+    pub async fn load(
         settings: Option<Settings>,
         tls: Arc<Tls>,
         shared: Arc<ProxyState>,
@@ -58,7 +64,7 @@ impl Acme {
 
     /// Starts ordering and renewing certificates. After an in-place upgrade (`took_over`), a failed order is retried
     /// without waiting for its back-off delay, as it is after a reload.
-    pub(crate) fn start(&mut self, took_over: bool) {
+    pub fn start(&mut self, took_over: bool) {
         let renewer = Arc::clone(&self.renewer);
         let mut skip_backoff = took_over;
         self.task = Some(tokio::spawn(TASKS.restarting("certificate renewal", move || {
@@ -69,17 +75,17 @@ impl Acme {
     }
 
     /// Applies reloaded settings, and retries a failed order as soon as the rate limits allow.
-    pub(crate) fn replace(&self, settings: Option<Settings>) {
+    pub fn replace(&self, settings: Option<Settings>) {
         self.settings.send_replace(settings);
     }
 
     /// Stops renewing and unlocks the state directory. A certificate that is already being issued is stored first.
-    pub(crate) fn stop(&self) {
+    pub fn stop(&self) {
         self.stop.send_replace(true);
     }
 
     /// Waits briefly for the task to end after [`Self::stop`].
-    pub(crate) async fn stopped(self) {
+    pub async fn stopped(self) {
         if let Some(task) = self.task {
             let _ = tokio::time::timeout(EXIT_TIMEOUT, task).await;
         }

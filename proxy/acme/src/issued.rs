@@ -145,7 +145,7 @@ pub(super) mod tests {
     /// 2027-01-15
     const NOW: i64 = 1_800_000_000;
 
-    pub(in crate::acme) fn subject() -> Subject {
+    pub(crate) fn subject() -> Subject {
         Subject::new("https://ca.example/directory", &["meet.example".into(), "www.example".into()])
     }
 
@@ -163,7 +163,7 @@ pub(super) mod tests {
         params
     }
 
-    pub(in crate::acme) fn issued() -> Issued {
+    pub(crate) fn issued() -> Issued {
         let (key, authority) = (KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).unwrap(), authority());
         let leaf = params(&subject().domains, [2027, 2028]).signed_by(&key, &authority).unwrap();
         Issued::accept(&subject(), &key.serialize_pem(), &(leaf.pem() + &authority.pem()), NOW).unwrap()

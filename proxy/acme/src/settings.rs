@@ -8,7 +8,7 @@ use super::schedule::Subject;
 
 /// `tls.acme` with its defaults applied.
 #[derive(Clone, Debug)]
-pub(crate) struct Settings {
+pub struct Settings {
     /// One subject for each domain, in the order of `tls.acme.domains`.
     pub(super) subjects: Vec<Subject>,
     pub(super) challenge: AcmeChallenge,
@@ -25,7 +25,7 @@ impl Settings {
     /// # Errors
     /// Fails if there is no state directory. `roompin-proxy check` cannot report this, because systemd provides the
     /// default directory only to the running service.
-    pub(crate) fn of(config: &Config) -> Result<Option<Self>, String> {
+    pub fn of(config: &Config) -> Result<Option<Self>, String> {
         let Some(acme) = config.tls.as_ref().and_then(|tls| tls.acme.clone()) else { return Ok(None) };
         let state = acme.state.ok_or(
             "tls.acme.state: is required outside systemd; set it to a directory that is kept across restarts, such as \
