@@ -38,6 +38,7 @@ use parking_lot::Mutex;
 pub use proxy_base::readiness::Readiness;
 use proxy_base::{liveness::TASKS, metrics};
 use proxy_config::{Config, Extensions};
+use proxy_haproxy::HaproxyHandle;
 use proxy_meetings::{meeting_check::MeetingCheck, shard_module::Modules};
 use proxy_routing::{
     routing::Routing,
@@ -60,7 +61,6 @@ use self::{
 };
 use crate::{
     findings::{self, CertificateRow},
-    haproxy::HaproxyHandle,
     media::{MediaMetrics, View},
 };
 

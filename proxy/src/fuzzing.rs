@@ -37,9 +37,9 @@ fuzz_targets! {
     /// Fuzzes the mesh handshake with an unauthenticated peer.
     mesh_handshake = proxy_routing::replicas::mesh::fuzzing::handshake;
     /// Fuzzes the parser for HAProxy's peer hello.
-    haproxy_hello = crate::haproxy::fuzzing::hello;
+    haproxy_hello = proxy_haproxy::fuzzing::hello;
     /// Fuzzes the decoder for HAProxy's stick table messages.
-    haproxy_messages = crate::haproxy::fuzzing::messages;
+    haproxy_messages = proxy_haproxy::fuzzing::messages;
     /// Fuzzes the snapshot file reader.
     snapshot = proxy_routing::snapshot::fuzzing::file;
 }

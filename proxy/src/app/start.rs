@@ -12,6 +12,7 @@ use proxy_base::{
     readiness::Readiness,
 };
 use proxy_config::{Config, Extensions};
+use proxy_haproxy::metrics::PeeringMetrics;
 use proxy_http::{
     ProxyState,
     forward::PingoraHooks,
@@ -50,7 +51,6 @@ use super::{
 };
 use crate::{
     admin::ReloadRequest,
-    haproxy::metrics::PeeringMetrics,
     media::{MediaParts, MediaPort, MediaRouter},
     upgrade::{hand_over::Snapshots, socket::UpgradeSocket, sockets::Sockets, state, takeover::Takeover},
 };

@@ -1,3 +1,4 @@
+use proxy_haproxy as haproxy;
 use proxy_routing::{fixtures::name, replicas::mesh, snapshot};
 use router_core::{
     pin::{DeciderId, Pin},
@@ -6,7 +7,6 @@ use router_core::{
 };
 
 use super::ALL;
-use crate::haproxy;
 
 /// Generates seed inputs for Roompin's own formats. Seeds for external protocols do not change and are stored in
 /// `fuzz/corpus`.

@@ -3,13 +3,13 @@
 use std::sync::Arc;
 
 use axum::{Json, extract::State, http::StatusCode};
+use proxy_haproxy::View;
 use proxy_routing::snapshot::SnapshotWriter;
 
 use super::ApiError;
 use crate::{
     admin::{AdminState, SAVE_TIMEOUT},
     findings::{Finding, Severity},
-    haproxy::View,
 };
 
 /// The kinds of finding that put rooms at risk when traffic switches from HAProxy to Roompin, even if the finding is

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 
 use router_core::time::Timestamp;
 
-use crate::haproxy::session::Server;
+use crate::session::Server;
 
 /// Maximum number of unknown servers that are tracked.
 const MAX_SERVERS: usize = 100;

@@ -3,14 +3,17 @@
 //!
 //! HAProxy's doc/peers.txt describes the peers protocol 2.1. The protocol has no leader and no timestamps: the last
 //! update wins. The migration guide lists the resulting limits, and [`table`] describes how conflicts are resolved.
+//!
+//! This crate may use `proxy-routing` and the crates below that.
+#![allow(missing_docs, reason = "internal crate: as for private items, a comment must add to the name")]
 
 mod connect;
-#[cfg(any(fuzzing, test))]
-pub(crate) mod fuzzing;
+#[cfg(any(fuzzing, test, feature = "testing"))]
+pub mod fuzzing;
 mod hello;
 mod link;
 mod message;
-pub(crate) mod metrics;
+pub mod metrics;
 mod servers;
 mod session;
 mod spelling;
@@ -38,22 +41,25 @@ use tokio::{
 };
 
 use self::metrics::PeeringMetrics;
-pub(crate) use crate::haproxy::table::UpdateOutcome;
+pub(crate) use crate::table::UpdateOutcome;
+
+/// The start of this crate's log targets. See `common::log_target`.
+const LOG_PREFIX: &str = "proxy::haproxy";
 
 /// Capacity of the queue that notifies the peering task of routed requests, which may have to be reported to HAProxy.
 /// When the queue is full, notifications are dropped and counted.
 const MAX_QUEUED_USES: usize = 4_096;
 
 /// Configuration and shared handles for peering with HAProxy.
-pub(crate) struct HaproxyParts {
-    pub(crate) config: Haproxy,
-    pub(crate) router: Arc<Router>,
-    pub(crate) hasher: KeyHasher,
-    pub(crate) decider: DeciderId,
-    pub(crate) clock: Clock,
-    pub(crate) peering_metrics: Arc<PeeringMetrics>,
-    pub(crate) moves: Moves,
-    pub(crate) cluster: Option<ClusterHandle>,
+pub struct HaproxyParts {
+    pub config: Haproxy,
+    pub router: Arc<Router>,
+    pub hasher: KeyHasher,
+    pub decider: DeciderId,
+    pub clock: Clock,
+    pub peering_metrics: Arc<PeeringMetrics>,
+    pub moves: Moves,
+    pub cluster: Option<ClusterHandle>,
 }
 
 /// Notification that a request for a room was routed to a shard.
@@ -66,7 +72,7 @@ struct RoomUse {
 
 /// Peering status of this replica, as shown to operators.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
-pub(crate) struct View {
+pub struct View {
     /// Name of this replica in HAProxy's `peers` section.
     pub(crate) name: String,
     /// Name of the shared stick table.
@@ -77,7 +83,7 @@ pub(crate) struct View {
     pub(crate) rooms: usize,
     pub(crate) peers: Vec<PeerView>,
     /// The reasons why switching traffic to this replica now could move or split rooms.
-    pub(crate) obstacles: Vec<String>,
+    pub obstacles: Vec<String>,
 }
 
 /// Status of one HAProxy peer.
@@ -113,7 +119,7 @@ pub(crate) enum PeerState {
 
 /// Cloneable handle to the HAProxy peering task.
 #[derive(Clone)]
-pub(crate) struct HaproxyHandle {
+pub struct HaproxyHandle {
     key_format: HaproxyKey,
     known: Arc<DashMap<RoomKey, ()>>,
     uses: mpsc::Sender<RoomUse>,
@@ -123,12 +129,12 @@ pub(crate) struct HaproxyHandle {
 
 impl HaproxyHandle {
     /// Returns the peering status, which is at most one second old.
-    pub(crate) fn view(&self) -> Arc<View> {
+    pub fn view(&self) -> Arc<View> {
         Arc::clone(&self.view.borrow())
     }
 
     /// Resolves once a full resync from one HAProxy has completed.
-    pub(crate) async fn learned(&self) {
+    pub async fn learned(&self) {
         let mut view = self.view.clone();
         let _ = view.wait_for(|view| view.learned).await;
     }
@@ -154,7 +160,7 @@ impl PinListener for HaproxyHandle {
 
 /// Starts accepting and dialling peers. Call this after the shards are known, or HAProxy's servers cannot be mapped to
 /// shards.
-pub(crate) fn start(parts: HaproxyParts, listener: TcpListener) -> HaproxyHandle {
+pub fn start(parts: HaproxyParts, listener: TcpListener) -> HaproxyHandle {
     let (uses, inbox) = mpsc::channel(MAX_QUEUED_USES);
     let known = Arc::new(DashMap::new());
     let key_format = parts.config.key;
@@ -170,4 +176,4 @@ fn unix_millis(at: Timestamp) -> u64 {
 }
 
 /// Maximum time that startup waits for HAProxy's stick table.
-pub(crate) const INITIAL_RESYNC_TIMEOUT: Duration = Duration::from_secs(5);
+pub const INITIAL_RESYNC_TIMEOUT: Duration = Duration::from_secs(5);

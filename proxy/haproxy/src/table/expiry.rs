@@ -9,7 +9,7 @@ use std::{
 use router_core::{room::RoomKey, time::Timestamp};
 
 use super::PeerTable;
-use crate::haproxy::table::record::RoomRecord;
+use crate::table::record::RoomRecord;
 
 /// Number of sweeps that together cover all entries.
 const SWEEPS_PER_CYCLE: usize = 100;
@@ -18,7 +18,7 @@ const MIN_SWEEP_BATCH: usize = 64;
 
 impl PeerTable {
     /// Checks the next batch of entries. One hundred calls cover the whole table.
-    pub(in crate::haproxy) fn sweep(&mut self, now: Timestamp) {
+    pub(crate) fn sweep(&mut self, now: Timestamp) {
         let count = (self.entries.len() / SWEEPS_PER_CYCLE).max(MIN_SWEEP_BATCH);
         let from = self.sweep_cursor.map_or(Unbounded, Excluded);
         let keys: Vec<_> = self.entries.range((from, Unbounded)).take(count).map(|(key, _)| *key).collect();

@@ -1,7 +1,7 @@
 //! Tests with the sequence of updates that HAProxy 2.6 sends on a new connection.
 
 use super::*;
-use crate::haproxy::session::Server;
+use crate::session::Server;
 
 const EXPIRE: Duration = Duration::from_secs(300);
 

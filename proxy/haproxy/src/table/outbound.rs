@@ -5,12 +5,12 @@ use std::time::Duration;
 use router_core::time::Timestamp;
 
 use super::{Effect, PeerTable, UpdateOut};
-use crate::haproxy::table::record::RoomRecord;
+use crate::table::record::RoomRecord;
 
 impl PeerTable {
     /// Returns the updates to send when HAProxy has finished sending its table: the unexpired entries whose shard
     /// HAProxy has not confirmed. With `all`, returns every unexpired entry, to answer a resync request from HAProxy.
-    pub(in crate::haproxy) fn updates_for_resync(&self, all: bool, now: Timestamp) -> Vec<UpdateOut> {
+    pub(crate) fn updates_for_resync(&self, all: bool, now: Timestamp) -> Vec<UpdateOut> {
         if !self.teach {
             return Vec::new();
         }

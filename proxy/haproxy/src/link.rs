@@ -282,7 +282,7 @@ mod tests {
     use proxy_routing::fixtures::sockets;
 
     use super::*;
-    use crate::haproxy::session::SharedDefinition;
+    use crate::session::SharedDefinition;
 
     /// Returns why the connection closes when the peer sends `input` and then stays silent, or `None` if it stays open.
     async fn end(input: &[u8]) -> Option<CloseReason> {

@@ -9,7 +9,7 @@ use super::{
 };
 
 /// Checks that a parsed hello (three lines) or status line survives a round trip.
-pub(crate) fn hello(data: &[u8]) {
+pub fn hello(data: &[u8]) {
     let Ok(text) = std::str::from_utf8(data) else { return };
     let mut lines = text.lines();
     if let (Some(protocol), Some(to), Some(from)) = (lines.next(), lines.next(), lines.next())
@@ -26,7 +26,7 @@ pub(crate) fn hello(data: &[u8]) {
 
 /// Checks that messages parse to the same events however the input is split, and that received keys convert to room
 /// names and back without a panic.
-pub(crate) fn messages(data: &[u8]) {
+pub fn messages(data: &[u8]) {
     let whole = receive(&mut Session::new("t", SharedDefinition::default()), data, data.len().max(1));
     for step in [1, 7] {
         assert_eq!(
@@ -67,8 +67,7 @@ fn receive(session: &mut Session, data: &[u8], step: usize) -> (Vec<Event>, bool
 }
 
 /// Returns the seed corpus for the named fuzz target.
-#[cfg(test)]
-pub(crate) fn seeds(name: &str) -> Option<Vec<Vec<u8>>> {
+pub fn seeds(name: &str) -> Option<Vec<Vec<u8>>> {
     use std::time::Duration;
 
     use super::{

@@ -4,10 +4,10 @@ use common::metrics::{counter, counters, gauge, gauges};
 use prometheus::{IntCounter, IntGauge, IntGaugeVec, Registry};
 use proxy_base::metrics::{Counters, HaproxyRefusal, HaproxyUpdateOutcome, as_gauge};
 
-use crate::haproxy::{PeerState, UpdateOutcome};
+use crate::{PeerState, UpdateOutcome};
 
 /// The `roompin_haproxy_*` metrics.
-pub(crate) struct PeeringMetrics {
+pub struct PeeringMetrics {
     updates: Counters<HaproxyUpdateOutcome>,
     /// Entries sent to HAProxy, counted once per peer.
     pub(crate) sent: IntCounter,
@@ -21,7 +21,7 @@ pub(crate) struct PeeringMetrics {
 }
 
 impl PeeringMetrics {
-    pub(crate) fn new(to: &Registry) -> Self {
+    pub fn new(to: &Registry) -> Self {
         let updates = counters(
             to,
             "roompin_haproxy_words_total",

@@ -121,7 +121,7 @@ pub(super) fn parse_first(bytes: &[u8]) -> Result<Option<(Message<'_>, usize)>, 
 }
 
 pub(super) const RESYNC_REQUEST: [u8; 2] = [CONTROL, 0];
-#[cfg(any(fuzzing, test))]
+#[cfg(any(fuzzing, test, feature = "testing"))]
 pub(super) const RESYNC_FINISHED: [u8; 2] = [CONTROL, 1];
 pub(super) const RESYNC_PARTIAL: [u8; 2] = [CONTROL, 2];
 pub(super) const RESYNC_CONFIRM: [u8; 2] = [CONTROL, 3];

@@ -31,7 +31,7 @@ use super::{
     session::{Server, UpdateIn},
     spelling,
 };
-use crate::haproxy::table::record::RoomRecord;
+use crate::table::record::RoomRecord;
 
 /// Period after the resolution of a conflict during which HAProxy's updates that contradict the result are ignored.
 /// Such updates may have been sent before HAProxy received the result.
