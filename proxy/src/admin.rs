@@ -39,6 +39,7 @@ pub use proxy_base::readiness::Readiness;
 use proxy_base::{liveness::TASKS, metrics};
 use proxy_config::{Config, Extensions};
 use proxy_haproxy::HaproxyHandle;
+use proxy_media::{MediaMetrics, View};
 use proxy_meetings::{meeting_check::MeetingCheck, shard_module::Modules};
 use proxy_routing::{
     routing::Routing,
@@ -59,10 +60,7 @@ use self::{
     auth::Token,
     page::{Live, ReloadNotice},
 };
-use crate::{
-    findings::{self, CertificateRow},
-    media::{MediaMetrics, View},
-};
+use crate::findings::{self, CertificateRow};
 
 /// Maximum size of a request body. Bodies contain only a shard name or a weight.
 const MAX_BODY_BYTES: usize = 64 * 1024;

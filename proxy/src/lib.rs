@@ -10,7 +10,6 @@ pub mod config;
 mod findings;
 #[cfg(any(fuzzing, test))]
 pub mod fuzzing;
-mod media;
 mod public;
 mod upgrade;
 

@@ -7,6 +7,7 @@ use proxy_acme as acme;
 use proxy_base::{clock::Clock, events::Events, metrics::Metrics};
 use proxy_config::{Config, secret};
 use proxy_http::{tls::Tls, workers};
+use proxy_media::MediaPort;
 use proxy_routing::{
     replicas::mesh::{Mesh, MeshConfig},
     shards::updates,
@@ -21,10 +22,7 @@ use router_core::{
 use tokio::net::TcpListener;
 
 use super::Start;
-use crate::{
-    media::MediaPort,
-    upgrade::{hand_over::Snapshots, socket::UpgradeSocket, takeover::Takeover, wire::Role},
-};
+use crate::upgrade::{hand_over::Snapshots, socket::UpgradeSocket, takeover::Takeover, wire::Role};
 
 /// Time for which restored pins are kept while their shard has not been discovered yet.
 const RESTORED_PIN_TTL: Duration = Duration::from_secs(30);

@@ -13,6 +13,7 @@ use proxy_base::{
 };
 use proxy_config::{Checked, Config, Extensions, secret, shard_tls::ClientTls};
 use proxy_http::{ProxyState, limits::Capacity, settings::Settings, tls::Tls};
+use proxy_media::MediaRouter;
 use proxy_routing::{
     replicas::{ClusterHandle, mesh::Keys},
     shards::{
@@ -22,10 +23,7 @@ use proxy_routing::{
     },
 };
 
-use crate::{
-    admin::{AdminState, RefusedReload},
-    media::MediaRouter,
-};
+use crate::admin::{AdminState, RefusedReload};
 
 /// Handles to the components that a reload updates.
 pub(crate) struct Reloader {

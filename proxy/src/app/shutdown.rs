@@ -6,13 +6,14 @@ use std::{sync::Arc, time::Duration};
 use anyhow::Context;
 use proxy_config::Shutdown;
 use proxy_http::{ProxyState, limits::Connections};
+use proxy_media::MediaRouter;
 use tokio::{
     signal::unix::{Signal, SignalKind, signal},
     sync::watch,
     time::Instant,
 };
 
-use crate::{media::MediaRouter, upgrade::sockets::Sockets};
+use crate::upgrade::sockets::Sockets;
 
 /// Extra time after the drain window for closing handshakes that are in progress.
 pub(super) const GRACE_TIMEOUT: Duration = Duration::from_secs(3);

@@ -23,6 +23,7 @@ use proxy_http::{
     tls::Tls,
     workers::Worker,
 };
+use proxy_media::{MediaParts, MediaPort, MediaRouter};
 use proxy_meetings::{meeting_check::MeetingCheck, meetings::Meetings};
 use proxy_routing::{
     moves::Moves,
@@ -51,7 +52,6 @@ use super::{
 };
 use crate::{
     admin::ReloadRequest,
-    media::{MediaParts, MediaPort, MediaRouter},
     upgrade::{hand_over::Snapshots, socket::UpgradeSocket, sockets::Sockets, state, takeover::Takeover},
 };
 

@@ -1,9 +1,10 @@
 //! `/v1/media`: bridges and their flows.
 
 use axum::{Json, extract::State, http::StatusCode};
+use proxy_media::View;
 
 use super::ApiError;
-use crate::{admin::AdminState, media::View};
+use crate::admin::AdminState;
 
 /// `GET /v1/media`
 pub(in crate::admin) async fn show(State(state): State<AdminState>) -> Result<Json<View>, ApiError> {

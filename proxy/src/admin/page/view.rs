@@ -5,6 +5,7 @@ use std::{net::SocketAddr, sync::atomic::Ordering};
 use proxy_base::metrics::{
     Direction, JoinOutcome, Label as _, RecentStatus, RelayStatus, RequestOutcome, ShardMetrics,
 };
+use proxy_media::View;
 use proxy_routing::replicas::Member;
 use router_core::{
     cluster::ReplicaState,
@@ -15,7 +16,6 @@ use serde::Serialize;
 use crate::{
     admin::{AdminState, RefusedReload, check_view::CheckView},
     findings::{CertificateRow, Verdict},
-    media::View,
 };
 
 /// Everything that the status page shows, except trends and events.

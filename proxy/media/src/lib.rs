@@ -2,6 +2,9 @@
 //!
 //! Dedicated threads relay the packets ([`relay`]). One task does everything else: it tracks the bridges, expires
 //! flows, updates the metrics and saves the state.
+//!
+//! This crate may use `proxy-routing` and the crates below that.
+#![allow(missing_docs, reason = "internal crate: as for private items, a comment must add to the name")]
 
 mod bridges;
 mod metrics;
@@ -21,12 +24,15 @@ use tokio::{
     time::{MissedTickBehavior, sleep},
 };
 
-pub(crate) use self::metrics::{MediaMetrics, View};
+pub use self::metrics::{MediaMetrics, View};
 use self::{
     bridges::{Sources, source_names},
     relay::{Relay, Threads},
     state::StateFile,
 };
+
+/// The start of this crate's log targets. See `common::log_target`.
+const LOG_PREFIX: &str = "proxy::media";
 
 const SWEEP_INTERVAL: Duration = Duration::from_millis(250);
 /// Interval between attempts to bind the port while the previous process releases it. No media is relayed meanwhile.
@@ -35,7 +41,7 @@ const BIND_RETRY_INTERVAL: Duration = Duration::from_millis(5);
 const MAX_BIND_ATTEMPTS: u32 = 1000;
 
 /// The sockets bound to `media.listen`, one per relay thread.
-pub(crate) struct MediaPort {
+pub struct MediaPort {
     threads: usize,
     /// The `front.freebind` setting, which allows binding an address that is not assigned to this host.
     freebind: bool,
@@ -48,7 +54,7 @@ impl MediaPort {
     ///
     /// # Errors
     /// Fails if the address is not local, or if it is in use and no takeover is in progress.
-    pub(crate) fn bind(config: &Media, threads: usize, freebind: bool, takes_over: bool) -> io::Result<Self> {
+    pub fn bind(config: &Media, threads: usize, freebind: bool, takes_over: bool) -> io::Result<Self> {
         match sockets::public(config.listen, threads, freebind) {
             Err(error) if takes_over && error.kind() == io::ErrorKind::AddrInUse => {
                 Ok(Self { threads, freebind, sockets: None })
@@ -72,16 +78,16 @@ impl MediaPort {
 }
 
 /// Handles that the media router shares with the rest of the process.
-pub(crate) struct MediaParts {
+pub struct MediaParts {
     clock: Clock,
-    pub(crate) metrics: Arc<MediaMetrics>,
+    pub metrics: Arc<MediaMetrics>,
     process_metrics: Arc<Metrics>,
     readiness: Readiness,
     discovery_events: DiscoveryEvents,
 }
 
 impl MediaParts {
-    pub(crate) fn new(
+    pub fn new(
         metrics: &Arc<Metrics>,
         clock: Clock,
         readiness: &Readiness,
@@ -98,7 +104,7 @@ impl MediaParts {
 }
 
 /// Handle to a running media router.
-pub(crate) struct MediaRouter {
+pub struct MediaRouter {
     config: watch::Sender<Media>,
     metrics: Arc<MediaMetrics>,
     /// Changes after each sweep, once the metrics have its counts.
@@ -107,14 +113,14 @@ pub(crate) struct MediaRouter {
 }
 
 impl MediaRouter {
-    pub(crate) fn start(config: &Media, port: MediaPort, parts: MediaParts) -> Self {
+    pub fn start(config: &Media, port: MediaPort, parts: MediaParts) -> Self {
         let (config, configured) = watch::channel(config.clone());
         let (sweeps, swept) = watch::channel(());
         let metrics = Arc::clone(&parts.metrics);
 
         let task = tokio::spawn(TASKS.essential("media router", async move {
             if let Err(error) = run(configured, sweeps, port, &parts).await {
-                tracing::error!("media.listen: {error}; no media is routed until the next start or upgrade");
+                common::error!("media.listen: {error}; no media is routed until the next start or upgrade");
                 parts.readiness.set_media(Some(error.to_string()));
                 TASKS.fail("media router");
             }
@@ -124,16 +130,16 @@ impl MediaRouter {
     }
 
     /// Applies a reloaded configuration, with new bridges and flow limits.
-    pub(crate) fn replace(&self, config: &Media) {
+    pub fn replace(&self, config: &Media) {
         self.config.send_replace(config.clone());
     }
 
     /// Waits up to `media.drain` for all flows to end and for `open_relays`, the number of relayed connections, to
     /// reach 0. Waits at least `delay`, during which load balancers may still send new flows.
-    pub(crate) async fn drain(&self, delay: Duration, open_relays: impl Fn() -> usize) {
+    pub async fn drain(&self, delay: Duration, open_relays: impl Fn() -> usize) {
         let limit = self.config.borrow().drain;
         let open = || self.metrics.view().map_or(0, |view| view.bridges.iter().map(|bridge| bridge.open).sum());
-        tracing::info!(flows = open(), relays = open_relays(), ?limit, "draining media, waiting for all flows to end");
+        common::info!(flows = open(), relays = open_relays(), ?limit, "draining media, waiting for all flows to end");
 
         let is_busy = || open() > 0_usize || open_relays() > 0;
         let ended = async {
@@ -149,12 +155,12 @@ impl MediaRouter {
             }
         };
         if tokio::time::timeout(limit, ended).await.is_err() && is_busy() {
-            tracing::warn!(flows = open(), relays = open_relays(), "media.drain expired, exiting with open flows");
+            common::warn!(flows = open(), relays = open_relays(), "media.drain expired, exiting with open flows");
         }
     }
 
     /// Saves the flows and releases the port.
-    pub(crate) async fn stop(self) {
+    pub async fn stop(self) {
         drop(self.config);
         let _ = self.task.await;
     }
@@ -190,7 +196,7 @@ async fn run(
     sources.apply(&flows, readiness);
 
     let threads = Threads::start(relays)?;
-    tracing::info!(listen = %config.listen, threads = public.len(), restored, "routing media");
+    common::info!(listen = %config.listen, threads = public.len(), restored, "routing media");
 
     let mut sweep = tokio::time::interval(SWEEP_INTERVAL);
     sweep.set_missed_tick_behavior(MissedTickBehavior::Delay);

@@ -58,25 +58,25 @@ impl From<Dropped> for DropReason {
 
 /// State of the media router at its last sweep.
 #[derive(Clone, Debug, Serialize)]
-pub(crate) struct View {
+pub struct View {
     listen: SocketAddr,
     max_flows: usize,
-    pub(crate) bridges: Vec<BridgeView>,
+    pub bridges: Vec<BridgeView>,
     dropped: BTreeMap<&'static str, u64>,
 }
 
 #[derive(Clone, Debug, Serialize)]
-pub(crate) struct BridgeView {
-    pub(crate) name: BridgeName,
+pub struct BridgeView {
+    pub name: BridgeName,
     address: SocketAddr,
     asking: usize,
-    pub(crate) open: usize,
+    pub open: usize,
     resting: usize,
     bytes_to_bridge: u64,
     bytes_to_clients: u64,
 }
 
-pub(crate) struct MediaMetrics {
+pub struct MediaMetrics {
     pub(super) drops: Counters<DropReason>,
     pub(super) state_failures: IntCounter,
     max_flows: IntGauge,
@@ -120,7 +120,7 @@ impl MediaMetrics {
     }
 
     /// Returns the latest state, or `None` until the router has started.
-    pub(crate) fn view(&self) -> Option<View> {
+    pub fn view(&self) -> Option<View> {
         self.view.load().as_deref().cloned()
     }
 
