@@ -2,12 +2,9 @@
 //!
 //! The modules are layered, and each imports only from the layers below it. `docs/architecture.md` shows the order.
 
-#[doc(hidden)]
-pub mod admin;
 mod app;
 pub mod cli;
 pub mod config;
-mod findings;
 #[cfg(any(fuzzing, test))]
 pub mod fuzzing;
 mod public;

@@ -1,5 +1,10 @@
 //! The public items of the internal crates, under their released paths. Items that are not listed here are internal.
 
+#[doc(hidden)]
+pub mod admin {
+    pub use proxy_base::readiness::Readiness;
+}
+
 /// The proxy's clock.
 pub mod clock {
     pub use proxy_base::clock::Clock;

@@ -3,9 +3,8 @@
 use std::time::Duration;
 
 use proxy_base::liveness::TASKS;
+use proxy_status::admin::{self, AdminState};
 use tokio::{net::TcpListener, sync::watch, task::JoinHandle};
-
-use crate::admin::{self, AdminState};
 
 /// Time allowed at exit for in-flight requests, including requests in transit to a port that was handed over.
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(2);
@@ -66,13 +65,13 @@ mod tests {
 
     use proxy_base::readiness::Readiness;
     use proxy_routing::fixtures;
+    use proxy_status::admin::AdminParts;
     use tokio::{
         io::{AsyncReadExt, AsyncWriteExt},
         net::TcpStream,
     };
 
     use super::*;
-    use crate::admin::AdminParts;
 
     /// An old process without clients exits immediately, but must first serve the admin connections that it accepted.
     #[tokio::test]

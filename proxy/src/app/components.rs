@@ -27,13 +27,13 @@ use proxy_routing::{
     },
     tunnel_registry::Tunnels,
 };
-use tokio::{sync::mpsc, time::Instant};
-
-use super::{bind::Base, haproxy, housekeeping};
-use crate::{
+use proxy_status::{
     admin::{AdminParts, AdminState},
     findings::CertificateRow,
 };
+use tokio::{sync::mpsc, time::Instant};
+
+use super::{bind::Base, haproxy, housekeeping};
 
 /// Capacity of the shard input channel. When it is full, backpressure slows down health checks and discovery.
 const INPUT_QUEUE_CAPACITY: usize = 1024;

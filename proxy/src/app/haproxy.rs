@@ -6,10 +6,9 @@ use proxy_config::Config;
 use proxy_haproxy as haproxy;
 use proxy_haproxy::{HaproxyParts, INITIAL_RESYNC_TIMEOUT, metrics::PeeringMetrics};
 use proxy_routing::routing::Routing;
+use proxy_status::admin::AdminState;
 use router_core::pin::DeciderId;
 use tokio::net::TcpListener;
-
-use crate::admin::AdminState;
 
 /// Name of the readiness condition that is pending until HAProxy's table arrives or the wait times out.
 pub(super) const TABLE_CONDITION: &str = "HAProxy's table";

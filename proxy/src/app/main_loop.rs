@@ -2,10 +2,10 @@
 
 use std::{io, time::Duration};
 
+use proxy_status::admin::ReloadRequest;
 use tokio::{net::UnixStream, sync::mpsc};
 
 use crate::{
-    admin::ReloadRequest,
     app::{
         capacity, notify,
         reload::Reloader,

@@ -22,8 +22,7 @@ use proxy_routing::{
         updates::{ShardUpdates, registry_settings},
     },
 };
-
-use crate::admin::{AdminState, RefusedReload};
+use proxy_status::admin::{AdminState, RefusedReload};
 
 /// Handles to the components that a reload updates.
 pub(crate) struct Reloader {

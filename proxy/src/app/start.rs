@@ -35,6 +35,7 @@ use proxy_routing::{
     },
     tunnel_registry::Tunnels,
 };
+use proxy_status::admin::ReloadRequest;
 use router_core::{cluster::Node, pin::DeciderId};
 use tokio::{
     net::TcpListener,
@@ -50,10 +51,7 @@ use super::{
     },
     haproxy, notify,
 };
-use crate::{
-    admin::ReloadRequest,
-    upgrade::{hand_over::Snapshots, socket::UpgradeSocket, sockets::Sockets, state, takeover::Takeover},
-};
+use crate::upgrade::{hand_over::Snapshots, socket::UpgradeSocket, sockets::Sockets, state, takeover::Takeover};
 
 /// Maximum time that startup waits for the first discovery results. Without shards, every request would get a 503.
 const INITIAL_DISCOVERY_TIMEOUT: Duration = Duration::from_secs(5);

@@ -9,6 +9,7 @@ use proxy_routing::{
     replicas::membership::Membership,
     snapshot::{OverrideStore, SnapshotWriter},
 };
+use proxy_status::admin::AdminState;
 use tokio::{
     net::UnixStream,
     task::JoinHandle,
@@ -22,7 +23,7 @@ use super::{
     state,
     wire::{self, Message, Role},
 };
-use crate::{admin::AdminState, upgrade::sockets::Sockets};
+use crate::upgrade::sockets::Sockets;
 
 /// Timeout for the new process to become ready, which includes discovering its shards.
 const READY_TIMEOUT: Duration = Duration::from_secs(30);

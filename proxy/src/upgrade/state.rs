@@ -4,8 +4,7 @@ use proxy_base::carry::Owner;
 use proxy_http::ProxyState;
 use proxy_meetings::meeting_check::MeetingCheck;
 use proxy_routing::routing::Routing;
-
-use crate::admin::AdminState;
+use proxy_status::admin::AdminState;
 
 /// Returns the owners whose state is sent before the next process starts to check the shards.
 pub(crate) fn early_owners(meeting_check: &MeetingCheck) -> [&dyn Owner; 1] {

@@ -7,6 +7,7 @@ use proxy_base::{carry::Owner, clock::Clock};
 use proxy_config::{Probes, Upgrade};
 use proxy_http::ProxyState;
 use proxy_routing::{routing::Routing, snapshot::addresses};
+use proxy_status::admin::AdminState;
 use router_core::{
     registry::ShardInput,
     router::Router,
@@ -16,10 +17,7 @@ use router_core::{
 use tokio::net::TcpListener;
 
 use super::{predecessor::Predecessor, state, wire::Role};
-use crate::{
-    admin::AdminState,
-    upgrade::{link, socket::UpgradeSocket, sockets::Sockets},
-};
+use crate::upgrade::{link, socket::UpgradeSocket, sockets::Sockets};
 
 /// Time for which an inherited shard is kept even if no old process reports tunnels to it.
 const INHERITED_SHARD_TTL: Duration = Duration::from_secs(30);

@@ -4,9 +4,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use proxy_config::{DnsRecord, Shards};
+use proxy_status::admin::RefusedReload;
 use router_core::{router::Router, shard::ShardName};
-
-use crate::admin::RefusedReload;
 
 /// Refuses a configuration that assigns the address of a shard with rooms to a shard with a different name.
 pub(super) fn check(old: &Shards, new: &Shards, router: &Router) -> Result<(), RefusedReload> {

@@ -6,6 +6,7 @@ use std::{
     time::Duration,
 };
 
+use proxy_status::admin::path_of;
 use reqwest::Method;
 use serde_json::{Value, json};
 
@@ -14,7 +15,6 @@ use super::{
     client::{Client, CtlError, percent_encode},
     drain, show, status, top,
 };
-use crate::admin::path_of;
 
 /// Number of rooms per request.
 const PAGE_SIZE: usize = 1_000;

@@ -2,11 +2,10 @@
 
 use std::fmt::Write as _;
 
+pub(super) use proxy_status::findings::count;
 use router_core::preference::Preference;
 use serde::Deserialize as _;
 use serde_json::{Value, json};
-
-pub(super) use crate::findings::count;
 
 /// Formats a JSON value as a table cell.
 pub(super) fn cell(value: &Value) -> String {

@@ -7,13 +7,13 @@ use std::{
 };
 
 use clap::builder::styling::AnsiColor;
+use proxy_status::findings;
 use serde_json::Value;
 
 use super::{
     client::{Client, CtlError},
     show::{cell, count, list, table},
 };
-use crate::findings;
 
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
 /// Time after which `--wait` tells a terminal why nothing is printed yet.

@@ -64,7 +64,7 @@ pub(super) enum Condition {
 
 /// A shard's failures within the last hour. The next process takes it over, so the field names are fixed.
 #[derive(Clone, Debug, Deserialize, Serialize)]
-pub(crate) struct Incident {
+pub struct Incident {
     shard: ShardName,
     failures: u64,
     /// The cause, start and end of the latest failure.

@@ -51,7 +51,7 @@ pub(super) struct Evacuations {
 
 /// An evacuation that is not complete.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub(crate) enum Evacuation {
+pub enum Evacuation {
     Running { rate: u32 },
     Stopped { reason: String },
 }
@@ -117,7 +117,7 @@ impl Evacuations {
         let cancelled = updates.return_to_service(shard.clone());
         tokio::spawn(async move {
             let report = |severity, text: String| {
-                tracing::info!(%shard, "{text}");
+                common::info!(%shard, "{text}");
                 routing.events.record(Category::Order, severity, Some(&shard), text);
             };
             report(Severity::Info, format!("evacuating {shard} at up to {rate} participants per second"));
@@ -248,7 +248,7 @@ async fn evacuate(
             let Some(view) = view.filter(|view| view.pin.shard == *shard) else { continue };
             let size = f64::from(view.tunnels).max(mean_size);
 
-            tracing::debug!(%room, %shard, "evacuating room");
+            common::debug!(%room, %shard, "evacuating room");
             backpressure.record(room, size);
             routing.unpin(room).await.map_err(|_| "another process has taken over")?;
             // A participant of another replica may already have placed the room again.

@@ -159,7 +159,7 @@ fn why(pinned: Option<&ShardName>, target: Option<&ShardName>, candidates: &[Can
 }
 
 /// Returns the path of a URL, or `text` unchanged if it is not a URL.
-pub(crate) fn path_of(text: &str) -> &str {
+pub fn path_of(text: &str) -> &str {
     let Some((_, rest)) = text.split_once("://") else { return text };
     let path = rest.split_once('/').map_or("", |(_, path)| path);
     path.split(['?', '#']).next().unwrap_or_default().trim_end_matches('/')

@@ -17,18 +17,18 @@ pub(in crate::admin) const PATH: &str = "/v1/reload";
 
 /// A reload request to the main loop. It consists of the channel on which the main loop sends the result: the warnings
 /// on success, or the refusal.
-pub(crate) type ReloadRequest = oneshot::Sender<Result<Vec<String>, RefusedReload>>;
+pub type ReloadRequest = oneshot::Sender<Result<Vec<String>, RefusedReload>>;
 
 /// The result of a refused reload, which has changed nothing. A file is applied completely or not at all, because a
 /// partly applied configuration is hard to reason about during an incident.
 #[derive(Clone, Debug, Serialize)]
-pub(crate) struct RefusedReload {
+pub struct RefusedReload {
     /// The errors, one per line.
-    pub(crate) error: String,
+    pub error: String,
     /// Next step for the operator.
-    pub(crate) advice: String,
+    pub advice: String,
     /// Changed fields that only a restart or an in-place upgrade can apply.
-    pub(crate) restart_required: Vec<String>,
+    pub restart_required: Vec<String>,
 }
 
 /// `POST /v1/reload`

@@ -136,18 +136,18 @@ pub(crate) struct ProcessFacts {
 
 /// A certificate, as the status page lists it.
 #[derive(Serialize)]
-pub(crate) struct CertificateRow {
+pub struct CertificateRow {
     /// DNS names that the certificate is valid for.
-    pub(crate) names: Vec<String>,
+    pub names: Vec<String>,
     /// Path of the certificate chain.
-    pub(crate) file: String,
+    pub file: String,
     /// Expiry time in Unix milliseconds. `None` if the certificate has not been issued yet, or has never been usable.
-    pub(crate) expires_ms: Option<i64>,
+    pub expires_ms: Option<i64>,
     /// Time from which the expiry causes a warning.
-    pub(crate) expiring_ms: Option<i64>,
-    pub(crate) lacks_intermediate: bool,
+    pub expiring_ms: Option<i64>,
+    pub lacks_intermediate: bool,
     /// Status text if the last attempt to replace the certificate failed.
-    pub(crate) error: Option<String>,
+    pub error: Option<String>,
 }
 
 pub(crate) struct ShardFacts<'a> {

@@ -25,8 +25,9 @@ use proxy_base::prediction::Reason;
 use router_core::{shard::ShardState, time::Timestamp};
 use serde::Serialize;
 
+pub use self::facts::CertificateRow;
 pub(crate) use self::{
-    facts::{CertificateRow, Facts, ProcessFacts, ReplicaFacts, Settings, ShardFacts},
+    facts::{Facts, ProcessFacts, ReplicaFacts, Settings, ShardFacts},
     forecast::Forecast,
     incidents::{Incident, Losses},
     survival::is_destination,
@@ -249,12 +250,12 @@ fn summary(findings: &[Finding], notes: &[Finding]) -> String {
 }
 
 /// Formats a number with a noun in the singular or plural.
-pub(crate) fn count(number: u64, noun: &str) -> String {
+pub fn count(number: u64, noun: &str) -> String {
     format!("{number} {noun}{}", if number == 1 { "" } else { "s" })
 }
 
 /// Joins names for a message.
-pub(crate) fn list(names: &[impl AsRef<str>]) -> String {
+pub fn list(names: &[impl AsRef<str>]) -> String {
     let shown = names.iter().take(MAX_NAMES).map(AsRef::as_ref).collect::<Vec<_>>().join(", ");
 
     match names.len().saturating_sub(MAX_NAMES) {

@@ -10,7 +10,7 @@ use super::{AdminState, evacuation::Evacuation, status::Monitor};
 use crate::findings::{FindingKey, Incident};
 
 #[derive(Serialize, Deserialize)]
-pub(crate) enum Item {
+pub enum Item {
     Evacuation(ShardName, Evacuation),
     /// A finding and its age, which determines whether it is still pending.
     Finding(FindingKey, Duration),

@@ -35,7 +35,7 @@ use axum::{
     routing::{get, post, put},
 };
 use parking_lot::Mutex;
-pub use proxy_base::readiness::Readiness;
+use proxy_base::readiness::Readiness;
 use proxy_base::{liveness::TASKS, metrics};
 use proxy_config::{Config, Extensions};
 use proxy_haproxy::HaproxyHandle;
@@ -51,7 +51,7 @@ use tokio::{
     sync::{Semaphore, mpsc},
 };
 
-pub(crate) use self::api::{
+pub use self::api::{
     explain::path_of,
     reload::{RefusedReload, ReloadRequest},
 };
@@ -74,10 +74,10 @@ const MAX_SCANS: usize = 2;
 
 /// Shared state of the admin handlers. Clones refer to the same state.
 #[derive(Clone)]
-pub(crate) struct AdminState {
+pub struct AdminState {
     routing: Arc<Routing>,
-    pub(crate) modules: Arc<Modules>,
-    pub(crate) updates: ShardUpdates,
+    pub modules: Arc<Modules>,
+    pub updates: ShardUpdates,
     readiness: Readiness,
     /// Bearer token for write requests. Replaced on reload.
     token: Arc<ArcSwapOption<Token>>,
@@ -87,7 +87,7 @@ pub(crate) struct AdminState {
     live: Live,
     media: Option<Arc<MediaMetrics>>,
     /// Set once peering with HAProxy has started.
-    pub(crate) haproxy: Arc<OnceLock<HaproxyHandle>>,
+    pub haproxy: Arc<OnceLock<HaproxyHandle>>,
     /// `None` if no snapshot is configured.
     overrides: Option<Arc<OverrideStore>>,
     /// `None` if no snapshot is configured.
@@ -103,23 +103,23 @@ pub(crate) struct AdminState {
     /// Whether the configuration has a source of shards.
     expects_shards: Arc<AtomicBool>,
     evacuations: Arc<evacuation::Evacuations>,
-    pub(crate) meeting_check: Arc<MeetingCheck>,
+    pub meeting_check: Arc<MeetingCheck>,
     settings: Arc<ArcSwap<findings::Settings>>,
     monitor: Arc<Mutex<status::Monitor>>,
 }
 
 /// Inputs for building an [`AdminState`].
-pub(crate) struct AdminParts {
+pub struct AdminParts {
     /// Routing state that the API reads and changes.
-    pub(crate) routing: Arc<Routing>,
-    pub(crate) modules: Arc<Modules>,
+    pub routing: Arc<Routing>,
+    pub modules: Arc<Modules>,
     /// Publishes the shard changes caused by an operator override.
-    pub(crate) updates: ShardUpdates,
+    pub updates: ShardUpdates,
     /// Readiness reported on `/readyz`.
-    pub(crate) readiness: Readiness,
+    pub readiness: Readiness,
     /// Bearer token for write requests, with whitespace trimmed. May be `None` only if the admin port listens on
     /// loopback.
-    pub(crate) token: Option<String>,
+    pub token: Option<String>,
 }
 
 impl From<AdminParts> for AdminState {
@@ -153,42 +153,42 @@ impl From<AdminParts> for AdminState {
 
 impl AdminState {
     /// Sets the media router whose state the API reports.
-    pub(crate) fn with_media(self, media: Option<Arc<MediaMetrics>>) -> Self {
+    pub fn with_media(self, media: Option<Arc<MediaMetrics>>) -> Self {
         Self { media, ..self }
     }
 
     /// Sets the connector with which an evacuation checks that other shards are reachable.
-    pub(crate) fn with_connector(self, connector: Connector) -> Self {
+    pub fn with_connector(self, connector: Connector) -> Self {
         Self { evacuations: Arc::new(evacuation::Evacuations::new(connector)), ..self }
     }
 
     /// Sets the store that operator overrides are saved to.
-    pub(crate) fn with_override_store(self, overrides: Option<Arc<OverrideStore>>) -> Self {
+    pub fn with_override_store(self, overrides: Option<Arc<OverrideStore>>) -> Self {
         Self { overrides, ..self }
     }
 
     /// Sets the writer with which `GET /v1/haproxy` saves the pins.
-    pub(crate) fn with_snapshot_writer(self, snapshots: Option<Arc<SnapshotWriter>>) -> Self {
+    pub fn with_snapshot_writer(self, snapshots: Option<Arc<SnapshotWriter>>) -> Self {
         Self { snapshots, ..self }
     }
 
     /// Sets the channel that `POST /v1/reload` sends its requests to, and the file that it loads.
-    pub(crate) fn with_reloads(self, reloads: mpsc::Sender<ReloadRequest>, config_file: PathBuf) -> Self {
+    pub fn with_reloads(self, reloads: mpsc::Sender<ReloadRequest>, config_file: PathBuf) -> Self {
         Self { reloads: Some(reloads), config_file: Some(config_file.into()), ..self }
     }
 
     /// Sets the source of the status page's certificate list. It is called every second and must not block.
-    pub(crate) fn with_certificates(self, list: impl Fn() -> Vec<CertificateRow> + Send + Sync + 'static) -> Self {
+    pub fn with_certificates(self, list: impl Fn() -> Vec<CertificateRow> + Send + Sync + 'static) -> Self {
         Self { certificates: Arc::new(list), ..self }
     }
 
     /// Sets the meeting check whose results the API reports.
-    pub(crate) fn with_meeting_check(self, meeting_check: Arc<MeetingCheck>) -> Self {
+    pub fn with_meeting_check(self, meeting_check: Arc<MeetingCheck>) -> Self {
         Self { meeting_check, ..self }
     }
 
     /// Applies the settings that change what the API reports.
-    pub(crate) fn configure(&self, config: &Config, extensions: &Extensions) {
+    pub fn configure(&self, config: &Config, extensions: &Extensions) {
         self.routing.tunnels.set_names(config.admin.room_names);
         self.room_names.store(config.admin.room_names, Ordering::Relaxed);
         self.expects_shards.store(!config.shards.is_empty(), Ordering::Relaxed);
@@ -196,7 +196,7 @@ impl AdminState {
     }
 
     /// Sets the refused reload that the status page shows, or clears it after a successful reload.
-    pub(crate) fn set_refused_reload(&self, refused: Option<&RefusedReload>) {
+    pub fn set_refused_reload(&self, refused: Option<&RefusedReload>) {
         let notice =
             refused.map(|refused| ReloadNotice { at_ms: self.routing.clock.now().0, refused: refused.clone() });
         self.refused_reload.store(notice.map(Arc::new));
@@ -218,7 +218,7 @@ impl AdminState {
     }
 
     /// Replaces the bearer token. The token may be `None` only if the admin port listens on loopback.
-    pub(crate) fn set_token(&self, token: Option<&str>) {
+    pub fn set_token(&self, token: Option<&str>) {
         self.token.store(token.map(|token| Arc::new(Token::new(token))));
     }
 
@@ -275,7 +275,7 @@ fn routes(state: AdminState) -> Routes {
 ///
 /// `handed_over` completes when another process has taken over the port. In-flight requests are then finished, and
 /// status page streams are closed so that browsers reconnect to the new process.
-pub(crate) async fn serve(
+pub async fn serve(
     listener: TcpListener,
     state: AdminState,
     handed_over: impl Future<Output = ()>,

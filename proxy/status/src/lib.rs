@@ -1,0 +1,11 @@
+//! What operators see and do: the admin port with its API and status page ([`admin`]), and the rules that turn the state
+//! of the proxy into a list of problems ([`findings`]).
+//!
+//! This crate reads the state of all others, and only `proxy` may use it. It may use any crate of the proxy.
+#![allow(missing_docs, reason = "internal crate: as for private items, a comment must add to the name")]
+
+pub mod admin;
+pub mod findings;
+
+/// The start of this crate's log targets. See `common::log_target`.
+const LOG_PREFIX: &str = "proxy";
