@@ -3,12 +3,16 @@
 pub mod atomic_file;
 pub mod backoff;
 pub mod build;
+#[doc(hidden)]
+pub mod error;
 pub mod http_server;
 pub mod log_filter;
 #[doc(hidden)]
 pub mod log_target;
 pub mod metrics;
 pub mod net;
+#[doc(hidden)]
+pub mod random;
 pub mod status_page;
 pub mod text;
 

@@ -7,6 +7,12 @@
 
 use std::{convert::Infallible, sync::Arc};
 
+use controller_api::REPORT;
+use controller_plan::{
+    Note, elapsed,
+    recorders::{self, DeleteReason, REPORT_TIMEOUT, Recorder, RecorderState},
+    report::{Busy, Report},
+};
 use futures_util::{StreamExt, stream};
 use k8s_openapi::api::core::v1::Pod;
 use kube::{
@@ -16,14 +22,8 @@ use kube::{
 use serde_json::json;
 
 use crate::{
-    api::REPORT,
     apply::{self, read, scoped, write},
     observe::{PodView, recorder::recorder},
-    plan::{
-        Note, elapsed,
-        recorders::{self, DeleteReason, REPORT_TIMEOUT, Recorder, RecorderState},
-        report::{Busy, Report},
-    },
     reconcile::Context,
     validate::Adoption,
 };

@@ -2,7 +2,6 @@
 //!
 //! The items are defined in the internal crate `controller-api`. Only those listed here are public.
 
-pub(crate) use controller_api::*;
 pub use controller_api::{
     ATTEMPT, AccountsSpec, AutoscalingSpec, AutoscalingStatus, BALANCER, BridgePorts, BridgeServiceSpec, BridgeSpec,
     BridgeStrategy, BucketSpec, Condition, Counts, DRAIN_FINALIZER, DRAIN_REASON, DRAIN_REQUESTED, DRAIN_SINCE,

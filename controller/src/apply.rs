@@ -14,6 +14,7 @@ mod refusals;
 
 use std::time::Duration;
 
+pub use controller_api::MANAGER;
 use k8s_openapi::api::core::v1::Pod;
 use kube::{
     Api, Client, Resource, ResourceExt,
@@ -23,8 +24,11 @@ use kube::{
 use serde_json::{Value, json};
 
 pub use self::{contains::contains, error::Error, live::LiveObjects, refusals::Refusals};
-pub use crate::api::MANAGER;
-use crate::{build, build::Object, kube_client::pass, lease::Leadership};
+use crate::{
+    build::{self, Object},
+    kube_client::pass,
+    lease::Leadership,
+};
 
 /// Field manager for status updates.
 pub const STATUS_MANAGER: &str = "roompin-controller-status";

@@ -6,6 +6,8 @@
 
 use std::collections::BTreeMap;
 
+use controller_api::{GroupKind, JitsiShard, SHARD_LABEL};
+use controller_plan::scaling::{Change, ScaleCause};
 use jiff::{SignedDuration, Timestamp};
 use k8s_openapi::{api::core::v1::ConfigMap, apimachinery::pkg::apis::meta::v1::ObjectMeta};
 use kube::{Api, Client, ResourceExt, api::Patch};
@@ -13,12 +15,10 @@ use serde::{Deserialize, Serialize};
 use serde_json::json;
 
 use crate::{
-    api::{GroupKind, JitsiShard, SHARD_LABEL},
     apply::{self, read},
     lease::Leadership,
     metrics::{Metrics, ScalingCounts},
     model::Owner,
-    plan::scaling::{Change, ScaleCause},
     resources::labels::with_defaults,
 };
 

@@ -68,4 +68,7 @@ pub use self::{
 };
 // Names from earlier releases.
 #[doc(hidden)]
-pub use crate::{plan::recorders::mark::eviction, webhook::Webhook};
+pub use controller_plan::recorders::mark::eviction;
+
+#[doc(hidden)]
+pub use crate::webhook::Webhook;

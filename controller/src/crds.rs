@@ -2,13 +2,12 @@
 
 use std::collections::BTreeSet;
 
+use controller_api::{Jitsi, JitsiShard, Phase};
 use k8s_openapi::apiextensions_apiserver::pkg::apis::apiextensions::v1::{
     CustomResourceDefinition, JSON, JSONSchemaProps, JSONSchemaPropsOrArray,
 };
 use kube::CustomResourceExt;
 use serde_json::json;
-
-use crate::api::{Jitsi, JitsiShard, Phase};
 
 /// Returns the `Jitsi` and `JitsiShard` definitions, in the order in which they are printed.
 pub fn definitions() -> [CustomResourceDefinition; 2] {

@@ -3,13 +3,14 @@
 
 use std::{sync::Arc, time::Duration};
 
+use controller_plan::Note;
 use k8s_openapi::api::core::v1::ObjectReference;
 use kube::{
     Client,
     runtime::events::{Event, EventType, Recorder, Reporter},
 };
 
-use crate::{kube_client::pass, lease::Leadership, metrics::Metrics, plan::Note};
+use crate::{kube_client::pass, lease::Leadership, metrics::Metrics};
 
 /// Publisher of Kubernetes events.
 #[derive(Clone)]

@@ -4,8 +4,9 @@ pub(crate) mod cache;
 pub(crate) mod pass;
 pub(crate) mod watch;
 
-use std::{error::Error, time::Duration};
+use std::time::Duration;
 
+use common::error::error_chain;
 use kube::{Client, Config, client::ClientBuilder};
 use tower::{BoxError, util::MapErrLayer};
 
@@ -28,16 +29,4 @@ pub(crate) fn new(mut config: Config) -> kube::Result<Client> {
         move |error: BoxError| BoxError::from(format!("request to {address} failed: {}", error_chain(&*error)));
 
     Ok(ClientBuilder::try_from(config)?.with_layer(&MapErrLayer::new(explain)).build())
-}
-
-/// Formats an error with all of its causes. Causes that an outer error already displays are not repeated.
-pub(crate) fn error_chain(error: &(dyn Error + 'static)) -> String {
-    let mut text = error.to_string();
-    for cause in std::iter::successors(error.source(), |&cause| cause.source()) {
-        let cause = cause.to_string();
-        if !text.contains(&cause) {
-            text = format!("{text}: {cause}");
-        }
-    }
-    text
 }

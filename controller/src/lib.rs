@@ -23,7 +23,6 @@ pub mod observe;
 pub mod page;
 pub mod plan;
 mod quantity;
-mod random;
 pub mod reconcile;
 mod resources;
 pub mod rest;

@@ -1,7 +1,7 @@
 //! Scaling of bridges, recorders and gateways on virtual machines, as a replacement for jitsi-autoscaler.
 //!
 //! [`Groups`] holds the state that the REST routes and the control loop share. The decisions are made in
-//! [`crate::plan::machines`].
+//! [`controller_plan::machines`].
 
 pub(crate) mod bridges;
 pub(crate) mod cloud;

@@ -8,6 +8,7 @@ mod scaling;
 use std::{collections::BTreeMap, time::Duration};
 
 use common::metrics::{counters, float_gauge, float_gauges, gauge, gauges, histograms};
+use controller_api::{GroupKind, Phase};
 use parking_lot::Mutex;
 use prometheus::{
     Encoder, Gauge, HistogramVec, IntCounter, IntCounterVec, IntGauge, IntGaugeVec, Registry, TextEncoder,
@@ -20,7 +21,6 @@ pub use self::{
     scaling::ScalingCounts,
 };
 pub(crate) use self::{observed::Observation, scaling::ScalingCounters};
-use crate::api::{GroupKind, Phase};
 
 /// Buckets for reconcile durations in seconds, from a reconcile with no work up to the request timeout.
 const RECONCILE_BUCKETS: [f64; 8] = [0.01, 0.05, 0.1, 0.25, 1.0, 2.5, 5.0, 10.0];

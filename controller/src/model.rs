@@ -12,6 +12,11 @@ mod visitors;
 
 use std::{collections::BTreeMap, fmt, time::Duration};
 
+use controller_api::{
+    ExposureType, GROUP, GatewayParent, JITSI_LABEL, JitsiShardSpec, LdapSpec, ReconcileSettings, SHARD_LABEL,
+    ShardTemplate, TimeText, VERSION, write_time,
+};
+use controller_plan::demand::Autoscaling;
 use k8s_openapi::{
     api::{core::v1::SecretKeySelector, networking::v1::NetworkPolicyPeer},
     apimachinery::pkg::apis::meta::v1::OwnerReference,
@@ -29,13 +34,6 @@ pub use self::{
     services::{EtherpadModel, ServicesModel, SubtitlesModel, SubtitlesServerModel},
     turn::TurnServerModel,
     visitors::VisitorsModel,
-};
-use crate::{
-    api::{
-        ExposureType, GROUP, GatewayParent, JITSI_LABEL, JitsiShardSpec, LdapSpec, ReconcileSettings, SHARD_LABEL,
-        ShardTemplate, TimeText, VERSION, write_time,
-    },
-    plan::demand::Autoscaling,
 };
 
 /// A validation error or warning.

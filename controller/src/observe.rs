@@ -12,6 +12,12 @@ mod shard_pods;
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use controller_api::{Counts, JITSI_LABEL, Jitsi, JitsiShard, SHARD_STATE_LABEL, SIGNALLING_REVISION, ShardState};
+use controller_plan::{
+    drain::ProxyReport,
+    shard::{ComponentHealth, JicofoStats},
+    verdict::ProxyViews,
+};
 use futures_util::future::join_all;
 use k8s_openapi::{
     ByteString,
@@ -29,16 +35,10 @@ use kube::{
 pub use self::shard_pods::ShardPods;
 pub(crate) use self::{outside::outside_status, pod_view::PodView};
 use crate::{
-    api::{Counts, JITSI_LABEL, Jitsi, JitsiShard, SHARD_STATE_LABEL, SIGNALLING_REVISION, ShardState},
     apply::{Error, LiveObjects, read},
     build::{Component, Kinds, name},
     clients::PodClient,
     kube_client::pass,
-    plan::{
-        drain::ProxyReport,
-        shard::{ComponentHealth, JicofoStats},
-        verdict::ProxyViews,
-    },
     validate::{Dependency, DependencyKind, Existing},
 };
 

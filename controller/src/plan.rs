@@ -2,7 +2,6 @@
 //!
 //! The items are defined in the internal crate `controller-plan`. Only those listed here are public.
 
-pub(crate) use controller_plan::*;
 pub use controller_plan::{Note, bridges, demand, drain, recorders, report, scaling, shard, shards, verdict};
 
 // Aliases that keep the names from earlier releases available.

@@ -20,6 +20,8 @@ mod status;
 mod stored_state;
 mod triggers;
 
+use controller_api::{Jitsi, JitsiShard};
+
 pub(crate) use self::triggers::changed_shards;
 pub use self::{
     cache::LeaderCache,
@@ -31,7 +33,6 @@ pub use self::{
     shard::{reconcile as reconcile_shard, release_shards_if_terminating},
     triggers::reconcile_triggers,
 };
-use crate::api::{Jitsi, JitsiShard};
 
 /// Provides the name of a resource kind, for metric labels.
 pub trait Kind {

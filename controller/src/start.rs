@@ -5,6 +5,7 @@ mod repeats;
 use std::process::ExitCode;
 
 use anyhow::Context;
+use controller_plan::machines::Reason;
 use futures_util::future::BoxFuture;
 use kube::Config;
 use rand::RngExt;
@@ -13,14 +14,10 @@ use tracing_subscriber::{EnvFilter, layer::SubscriberExt, util::SubscriberInitEx
 
 use self::repeats::Repeats;
 use crate::{
-    cli,
-    cli::{EXIT_CONFIG, EXIT_UNAVAILABLE, EXIT_USAGE, LogFormat, Machines, Run, Switch},
-    machines,
-    machines::{Groups, metrics::MachineMetrics},
-    plan::machines::Reason,
+    cli::{self, EXIT_CONFIG, EXIT_UNAVAILABLE, EXIT_USAGE, LogFormat, Machines, Run, Switch},
+    machines::{self, Groups, metrics::MachineMetrics},
     rest::{Settings, auth::Guard},
-    server,
-    server::{Options, SHUTDOWN_TIMEOUT},
+    server::{self, Options, SHUTDOWN_TIMEOUT},
     validate::Defaults,
 };
 
@@ -153,7 +150,7 @@ async fn serve(run: Run, guard: Guard, defaults: Defaults) -> anyhow::Result<()>
         lease_namespace: home,
         lease_name: run.lease_name,
         // The random suffix keeps a restarted process from mistaking its predecessor's lease for its own.
-        identity: format!("{}_{:016x}", run.identity, crate::random::generator().random::<u64>()),
+        identity: format!("{}_{:016x}", run.identity, common::random::generator().random::<u64>()),
         listen: run.listen,
         rest_listen: run.rest.address(),
         rest: Settings { ownership: run.rest.sidecar_ownership == Switch::On },

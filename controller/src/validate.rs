@@ -36,4 +36,4 @@ pub use self::{
 };
 // Keeps this function available under its path from earlier releases.
 #[doc(hidden)]
-pub use crate::api::parse_time;
+pub use controller_api::parse_time;

@@ -3,10 +3,10 @@
 //! A pod is *settled* if the shard's existing ConfigMap already has the desired shared environment. An unsettled pod
 //! gets a revision that matches no template, so it is replaced later.
 
+use controller_api::GroupKind;
 use k8s_openapi::api::core::v1::Pod;
 
 use crate::{
-    api::GroupKind,
     components::{
         jibri::{self, objects::RecorderSettings},
         jigasi, jvb, wire,

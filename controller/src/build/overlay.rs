@@ -5,6 +5,7 @@
 
 use std::{collections::BTreeSet, path::Path};
 
+use controller_api::{BUILT_IN_INIT_CONTAINERS, GroupKind};
 use k8s_openapi::{
     api::core::v1::{Container, EnvVar, PodSpec, PodTemplateSpec},
     apimachinery::pkg::api::resource::Quantity,
@@ -12,7 +13,6 @@ use k8s_openapi::{
 use serde_json::{Value, json};
 
 use crate::{
-    api::{BUILT_IN_INIT_CONTAINERS, GroupKind},
     checks::problems::Problems,
     components::shared::JAVA_OPTIONS,
     model::{Component, Overlay, Problem},

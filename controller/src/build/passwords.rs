@@ -6,11 +6,11 @@
 
 use std::collections::BTreeMap;
 
+use controller_api::{JitsiShard, JitsiShardSpec};
 use k8s_openapi::api::core::v1::{Pod, PodSpec, Secret, SecretKeySelector};
 use kube::ResourceExt;
 
 use crate::{
-    api::{JitsiShard, JitsiShardSpec},
     components::{
         self,
         turn::{common::CREDENTIALS, sidecar},

@@ -1,5 +1,6 @@
 //! Builds the objects of a shard.
 
+use controller_api::ShardState;
 use k8s_openapi::api::apps::v1::StatefulSet;
 
 use super::{
@@ -7,7 +8,6 @@ use super::{
     secrets::{self, Secrets},
 };
 use crate::{
-    api::ShardState,
     components,
     model::ShardModel,
     resources::{

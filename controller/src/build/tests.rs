@@ -16,13 +16,13 @@ mod variables;
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use controller_api::{GroupKind, Jitsi, JitsiShard, JitsiShardSpec, ShardState};
 use rand::{SeedableRng, rngs::StdRng};
 use serde_json::{Value, json};
 
 pub(crate) use self::properties::assert_valid;
 use super::*;
 use crate::{
-    api::{GroupKind, Jitsi, JitsiShard, JitsiShardSpec, ShardState},
     apply::contains,
     model::{JitsiModel, ShardModel},
     validate::{self, Defaults},

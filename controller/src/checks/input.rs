@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use controller_api::{GroupSpec, PodSettings, ShardTemplate, TimeText, parse_time};
 use k8s_openapi::api::core::v1::ResourceRequirements;
 
 use super::{
@@ -10,10 +11,7 @@ use super::{
     pod::{self, Source},
     problems::Problems,
 };
-use crate::{
-    api::{GroupSpec, PodSettings, ShardTemplate, TimeText, parse_time},
-    model::PodModel,
-};
+use crate::model::PodModel;
 
 /// Default time that a terminating pod waits for its calls to end.
 pub(crate) const DEFAULT_SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(4 * 3600);

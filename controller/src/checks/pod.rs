@@ -2,16 +2,14 @@
 
 use std::collections::BTreeMap;
 
+use controller_api::{PodSettings, ShardTemplate};
 use k8s_openapi::{
     api::core::v1::{LocalObjectReference, ResourceRequirements},
     apimachinery::pkg::api::resource::Quantity,
 };
 
 use super::{defaults::Defaults, problems::Problems, syntax::variable, variables};
-use crate::{
-    api::{PodSettings, ShardTemplate},
-    model::{Component, PodModel},
-};
+use crate::model::{Component, PodModel};
 
 /// The default image of a component, and how it is pulled.
 pub(crate) struct Source<'a> {

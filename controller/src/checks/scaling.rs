@@ -3,13 +3,11 @@
 
 use std::time::Duration;
 
+use controller_api::{GroupKind, GroupSpec, JitsiShardSpec, ScalingSpec, ScheduleSpec, TimeText, parse_time};
+use controller_plan::scaling::{Basis, GroupModel, Options, Step};
 use jiff::Timestamp;
 
 use super::problems::Problems;
-use crate::{
-    api::{GroupKind, GroupSpec, JitsiShardSpec, ScalingSpec, ScheduleSpec, TimeText, parse_time},
-    plan::scaling::{Basis, GroupModel, Options, Step},
-};
 
 /// The scaling settings of a component.
 pub(crate) struct GroupSettings<'a> {

@@ -1,14 +1,13 @@
 //! Validates the `strategy` field, which sets the number of bridges or Jigasi instances.
 
+use controller_api::{BridgeStrategy, GroupKind, GroupSpec, ScalingSpec, StrategyType};
+use controller_plan::scaling::GroupModel;
+
 use super::{
     problems::Problems,
     scaling::{self, GroupSettings},
 };
-use crate::{
-    api::{BridgeStrategy, GroupKind, GroupSpec, ScalingSpec, StrategyType},
-    model::Strategy,
-    plan::scaling::GroupModel,
-};
+use crate::model::Strategy;
 
 /// Validates the `strategy` of the component at `path` and applies its defaults.
 pub(crate) fn resolve(path: &str, spec: Option<&BridgeStrategy>, problems: &mut Problems) -> Strategy {

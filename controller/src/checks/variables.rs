@@ -1,9 +1,9 @@
 //! Checks the environment variables that a spec sets, in `variables`, `env` or `podTemplate`.
 
+use controller_api::ShardTemplate;
 use k8s_openapi::api::core::v1::EnvVar;
 
 use super::{problems::Problems, syntax};
-use crate::api::ShardTemplate;
 
 /// Placeholder for the value of a variable that is set through `valueFrom`.
 pub(crate) const UNKNOWN: &str = "unknown";

@@ -1,11 +1,11 @@
 //! Validates the Jitsi that the `import` command produces, and determines who can join its meetings and which ports it
 //! needs.
 
+use controller_api::{Jitsi, JitsiSpec};
 use controller_import::{Accepted, Access};
 use serde_json::{Value, json};
 
 use crate::{
-    api::{Jitsi, JitsiSpec},
     checks::variables::{UNKNOWN, may_be_true},
     components::prosody::login::{Environment, TOKEN_METHODS},
     model::{JitsiModel, ShardModel},

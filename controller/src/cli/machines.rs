@@ -7,11 +7,11 @@ use std::{
 };
 
 use clap::{Args, builder::RangedU64ValueParser};
+use controller_plan::machines::Timeouts;
 
 use super::{LogFormat, Rest, Switch};
 use crate::{
     machines::{Settings, cloud::CloudArgs, definition::GroupDefaults},
-    plan::machines::Timeouts,
     rest::auth::SidecarArgs,
 };
 

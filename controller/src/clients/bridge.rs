@@ -3,12 +3,12 @@
 //! Drain mode is a reversible signal to Jicofo. Shutdown is irreversible: the bridge accepts no new conferences and
 //! exits when its last conference ends.
 
+use controller_plan::report::Report;
 use futures_util::future::BoxFuture;
 use reqwest::{Method, StatusCode};
 use serde::Deserialize;
 
 use super::http::{HttpPodClient, require_success};
-use crate::plan::report::Report;
 
 /// Client for a bridge's HTTP API. Tests use a fake implementation.
 pub trait BridgeClient {

@@ -1,11 +1,11 @@
 //! Client for Jicofo: statistics, and moving participants off a bridge. A move briefly interrupts the participant's
 //! audio.
 
+use controller_plan::shard::JicofoStats;
 use futures_util::future::BoxFuture;
 use serde::Deserialize;
 
 use super::http::HttpPodClient;
-use crate::plan::shard::JicofoStats;
 
 /// Client for Jicofo's API for moving participants. Tests use a fake implementation.
 pub trait JicofoClient {

@@ -1,5 +1,6 @@
 //! Client for Jigasi, the SIP gateway. Jigasi has no drain mode, only an irreversible graceful shutdown.
 
+use controller_plan::report::Report;
 use futures_util::future::BoxFuture;
 use serde::Deserialize;
 
@@ -7,7 +8,6 @@ use super::{
     bridge::{GRACEFUL_SHUTDOWN_BODY, sanitize},
     http::HttpPodClient,
 };
-use crate::plan::report::Report;
 
 /// Client for Jigasi's HTTP API. Tests use a fake implementation.
 pub trait JigasiClient {

@@ -1,5 +1,6 @@
 //! The trait that combines the clients of all components.
 
+use controller_plan::{drain::ProxyShard, report::Report, shard::JicofoStats, verdict::ProxyView};
 use futures_util::future::BoxFuture;
 
 use super::{
@@ -9,7 +10,6 @@ use super::{
     jigasi::JigasiClient,
     proxy, recorder,
 };
-use crate::plan::{drain::ProxyShard, report::Report, shard::JicofoStats, verdict::ProxyView};
 
 /// Client for the HTTP APIs of Jitsi's pods and the proxies. Tests use a fake implementation.
 pub trait PodClient: BridgeClient + JigasiClient + JicofoClient + Send + Sync {

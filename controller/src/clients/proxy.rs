@@ -1,16 +1,14 @@
 //! Client for the proxy's admin API.
 
+use controller_api::ShardState;
+use controller_plan::{
+    drain::ProxyShard,
+    verdict::{Finding, ProxyView},
+};
 use reqwest::{Method, StatusCode};
 use serde::Deserialize;
 
 use super::http::{HttpPodClient, require_success};
-use crate::{
-    api::ShardState,
-    plan::{
-        drain::ProxyShard,
-        verdict::{Finding, ProxyView},
-    },
-};
 
 #[derive(Deserialize)]
 struct ShardList {

@@ -1,9 +1,9 @@
 //! Client for Jibri's health endpoint. Jibri's webhooks send the same document, but without `environmentContext`.
 
+use controller_plan::report::{Busy, Report};
 use serde::{Deserialize, de::IgnoredAny};
 
 use super::http::HttpPodClient;
-use crate::plan::report::{Busy, Report};
 
 /// Port of Jibri's external API.
 pub const PORT: u16 = 2222;

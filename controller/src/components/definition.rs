@@ -1,9 +1,9 @@
 //! The trait that every component implements.
 
+use controller_api::{JitsiSpec, ShardTemplate};
 use k8s_openapi::api::core::v1::PodTemplateSpec;
 
 use crate::{
-    api::{JitsiSpec, ShardTemplate},
     checks::{defaults::Defaults, dependency::Dependency, input::SpecInput, problems::Problems},
     model::{JitsiModel, ShardModel},
     resources::{

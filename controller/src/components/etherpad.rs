@@ -2,9 +2,10 @@
 
 mod objects;
 
+use controller_api::{JitsiSpec, PadNames, ShardTemplate};
+
 use super::{definition::Definition, services::ETHERPAD};
 use crate::{
-    api::{JitsiSpec, PadNames, ShardTemplate},
     checks::{defaults::Defaults, dependency::Dependency, problems::Problems},
     model::{EtherpadModel, JitsiModel},
     resources::{

@@ -11,11 +11,11 @@ pub(crate) mod disk;
 pub(crate) mod objects;
 mod validate;
 
+use controller_api::{GroupKind, RecorderSpec, ShardTemplate};
 use k8s_openapi::api::core::v1::PodTemplateSpec;
 
 use super::definition::Definition;
 use crate::{
-    api::{GroupKind, RecorderSpec, ShardTemplate},
     checks::{dependency::Dependency, input::SpecInput, problems::Problems},
     model::{Component, ShardModel},
     resources::{

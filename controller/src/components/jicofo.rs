@@ -2,12 +2,12 @@
 
 mod objects;
 
+use controller_api::{SIGNALLING_REVISION, ShardTemplate};
 use k8s_openapi::api::core::v1::PodTemplateSpec;
 
 pub(crate) use self::objects::LOAD_REDISTRIBUTION;
 use super::definition::Definition;
 use crate::{
-    api::{SIGNALLING_REVISION, ShardTemplate},
     checks::{
         dependency::Dependency,
         input::SpecInput,

@@ -11,11 +11,11 @@ mod dial_in;
 pub(crate) mod objects;
 mod validate;
 
+use controller_api::{JitsiSpec, ShardTemplate};
 use k8s_openapi::api::core::v1::{PodTemplateSpec, SecretKeySelector};
 
 use super::definition::Definition;
 use crate::{
-    api::{JitsiSpec, ShardTemplate},
     checks::{
         defaults::Defaults,
         dependency::{self, Dependency},

@@ -13,11 +13,11 @@ pub(crate) mod routed;
 pub(crate) mod stop_hook;
 mod validate;
 
+use controller_api::{JitsiSpec, ShardTemplate};
 use k8s_openapi::api::core::v1::PodTemplateSpec;
 
 use super::definition::Definition;
 use crate::{
-    api::{JitsiSpec, ShardTemplate},
     checks::{defaults::Defaults, dependency::Dependency, input::SpecInput, pod::require_rest_api, problems::Problems},
     model::{Component, JitsiModel, ShardModel, Strategy},
     resources::{

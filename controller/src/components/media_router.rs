@@ -3,9 +3,10 @@
 pub(crate) mod objects;
 mod validate;
 
+use controller_api::ShardTemplate;
+
 use super::{definition::Definition, proxy::common::admin_listener, turn};
 use crate::{
-    api::ShardTemplate,
     checks::{dependency::Dependency, input::SpecInput, problems::Problems},
     model::{Component, JitsiModel, ShardModel},
     resources::{

@@ -9,11 +9,11 @@ pub(super) mod objects;
 pub(super) mod shard_module;
 mod validate;
 
+use controller_api::{SIGNALLING_REVISION, ShardTemplate};
 use k8s_openapi::api::core::v1::PodTemplateSpec;
 
 use super::definition::Definition;
 use crate::{
-    api::{SIGNALLING_REVISION, ShardTemplate},
     checks::{dependency::Dependency, input::SpecInput, problems::Problems},
     model::{Component, Problem, ShardModel},
     resources::{

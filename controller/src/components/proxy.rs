@@ -6,10 +6,11 @@ mod objects;
 mod routes;
 mod validate;
 
+use controller_api::{JitsiSpec, ShardTemplate};
+
 pub(crate) use self::routes::route_name;
 use super::definition::Definition;
 use crate::{
-    api::{JitsiSpec, ShardTemplate},
     checks::{defaults::Defaults, dependency::Dependency, problems::Problems},
     model::{Component, JitsiModel},
     resources::{

@@ -4,8 +4,9 @@
 //! controller writes each service's address into the spec of the Jitsi's shards, so a shard treats the service as an
 //! external one.
 
+use controller_api::{PodSettings, ShardTemplate};
+
 use crate::{
-    api::{PodSettings, ShardTemplate},
     checks::{
         defaults::Defaults,
         pod::{Source, requests, resolve},

@@ -7,9 +7,10 @@
 mod objects;
 mod validate;
 
+use controller_api::{JitsiSpec, ShardTemplate};
+
 use super::{definition::Definition, services::SUBTITLES};
 use crate::{
-    api::{JitsiSpec, ShardTemplate},
     checks::{defaults::Defaults, dependency::Dependency, input::SpecInput, problems::Problems},
     model::{Component, JitsiModel, ShardModel},
     resources::{

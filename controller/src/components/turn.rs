@@ -9,9 +9,10 @@ pub(crate) mod objects;
 pub(crate) mod sidecar;
 mod validate;
 
+use controller_api::ShardTemplate;
+
 use super::definition::Definition;
 use crate::{
-    api::ShardTemplate,
     checks::{dependency::Dependency, input::SpecInput, problems::Problems},
     model::{Component, JitsiModel, ShardModel},
     resources::{

@@ -9,6 +9,7 @@ pub(super) mod nginx;
 mod objects;
 mod validate;
 
+use controller_api::ShardTemplate;
 use k8s_openapi::api::core::v1::PodTemplateSpec;
 
 use super::{
@@ -17,7 +18,6 @@ use super::{
     shared::XMPP_PORT,
 };
 use crate::{
-    api::ShardTemplate,
     checks::{dependency::Dependency, input::SpecInput, problems::Problems},
     model::{Component, ShardModel},
     resources::{

@@ -5,9 +5,10 @@ pub(crate) mod objects;
 mod validate;
 mod variables;
 
+use controller_api::ShardTemplate;
+
 use super::definition::Definition;
 use crate::{
-    api::ShardTemplate,
     checks::{dependency::Dependency, input::SpecInput, problems::Problems},
     model::{Component, ShardModel},
     resources::{

@@ -2,9 +2,10 @@
 
 mod objects;
 
+use controller_api::{JitsiSpec, ShardTemplate};
+
 use super::{definition::Definition, services::WHITEBOARD};
 use crate::{
-    api::{JitsiSpec, ShardTemplate},
     checks::{defaults::Defaults, dependency::Dependency, problems::Problems},
     model::JitsiModel,
     resources::{

@@ -2,6 +2,7 @@
 
 use std::{fmt::Debug, future::ready, time::Duration};
 
+use common::error::error_chain;
 use futures_util::{Stream, StreamExt, stream};
 use kube::{
     Api, Resource,
@@ -14,7 +15,7 @@ use kube::{
 };
 use serde::de::DeserializeOwned;
 
-use super::{cache::PAGE_SIZE, error_chain};
+use super::cache::PAGE_SIZE;
 
 const RETRY_INTERVAL: Duration = Duration::from_secs(2);
 

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use controller_api::MANAGER;
 use k8s_openapi::{
     api::coordination::v1::{Lease, LeaseSpec},
     apimachinery::pkg::apis::meta::v1::MicroTime,
@@ -17,7 +18,6 @@ use super::{
     elector::LeaseApi,
     machine::{Found, Record, WriteFailure},
 };
-use crate::api::MANAGER;
 
 /// Client for one named `Lease` object.
 pub struct KubeLease {

@@ -9,6 +9,7 @@ mod tests;
 
 use std::{pin::pin, sync::Arc, time::Duration};
 
+use controller_plan::machines::Outcome;
 use tokio::{
     task::{JoinError, JoinSet},
     time::{Instant, sleep, sleep_until, timeout},
@@ -21,7 +22,6 @@ use super::{
     lists::{ListRequest, Lists},
     pacing::Pacing,
 };
-use crate::plan::machines::Outcome;
 
 /// Minimum interval between iterations of the control loop, so that the results of many provider calls are stored
 /// together.

@@ -2,18 +2,18 @@
 
 mod file;
 
+use controller_api::{GroupKind, GroupSpec, GroupStatus};
+use controller_plan::scaling::GroupModel;
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
 pub(crate) use self::file::parse_file;
 use crate::{
-    api::{GroupKind, GroupSpec, GroupStatus},
     checks::{
         problems::Problems,
         scaling::{self, GroupSettings},
     },
-    plan::scaling::GroupModel,
     rest::{
         edit,
         group::{Fallbacks, ScalingGroup},

@@ -2,6 +2,11 @@
 
 use std::collections::BTreeMap;
 
+use controller_api::GroupStatus;
+use controller_plan::{
+    machines::{GroupState, Machine, Observed, Phase, Snapshot, Summary, Timeouts},
+    scaling::write_state,
+};
 use jiff::{SignedDuration, Timestamp};
 use serde::{Deserialize, Serialize};
 
@@ -10,12 +15,7 @@ use super::{
     definition::{Definition, GroupDefaults},
 };
 use crate::{
-    api::GroupStatus,
     audit::{self, Entry, Item},
-    plan::{
-        machines::{GroupState, Machine, Observed, Phase, Snapshot, Summary, Timeouts},
-        scaling::write_state,
-    },
     rest::instance::SidecarState,
 };
 

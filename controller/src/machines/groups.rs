@@ -11,6 +11,7 @@ use std::{
     time::Duration,
 };
 
+use controller_plan::machines::{Observed, Timeouts};
 use jiff::Timestamp;
 use parking_lot::{Mutex, RwLock};
 use tokio::sync::{Notify, OwnedMutexGuard};
@@ -21,10 +22,7 @@ use super::{
     group::{Group, StoredGroup, target},
     store::{self, Location, Store},
 };
-use crate::{
-    machines::metrics::MachineMetrics,
-    plan::machines::{Observed, Timeouts},
-};
+use crate::machines::metrics::MachineMetrics;
 
 /// Minimum interval between warnings about refused or misconfigured sidecars.
 const WARNING_INTERVAL: Duration = Duration::from_secs(60);

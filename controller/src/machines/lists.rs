@@ -9,6 +9,7 @@ use std::{
     time::Duration,
 };
 
+use controller_plan::machines::{List, Listed, Power};
 use jiff::Timestamp;
 use tokio::time::Instant;
 
@@ -18,7 +19,6 @@ use super::{
     pacing::Pacing,
     store::Location,
 };
-use crate::plan::machines::{List, Listed, Power};
 
 /// Interval between list calls while a change is expected or the last call failed. It is multiplied by the number of
 /// machines divided by [`MACHINES_PER_INTERVAL`], rounded up.

@@ -14,6 +14,7 @@ use std::{
 };
 
 use axum::Router;
+use controller_plan::machines::Phase;
 use futures_util::future::{BoxFuture, ready};
 use jiff::Timestamp;
 use serde_json::Value;
@@ -26,7 +27,6 @@ use super::{
 use crate::{
     audit::{Entry, Item},
     metrics::RestMetrics,
-    plan::machines::Phase,
     rest::{
         auth::{Caller, Guard, SidecarAccess},
         backend::{Backend, Edit, InstanceState, Pending, Platform, SidecarMessage, SidecarReply},

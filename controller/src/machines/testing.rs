@@ -2,13 +2,13 @@
 
 use std::{path::Path, time::Duration};
 
+use controller_plan::machines::Timeouts;
 use serde_json::{Value, json};
 
 use super::{
     definition::{Definition, GroupDefaults},
     groups::Settings,
 };
-use crate::plan::machines::Timeouts;
 
 /// Returns a group of bridges with a fixed desired count, in jitsi-autoscaler's format.
 pub(super) fn group(name: &str, cloud: &str, desired: i32) -> Value {

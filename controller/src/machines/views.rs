@@ -1,11 +1,12 @@
 //! Read-only views of all groups: the metrics, and the bridges for media routers.
 
+use controller_api::GroupKind;
+use controller_plan::machines::Phase;
+
 use super::{bridges::Bridge, groups::Groups};
 use crate::{
-    api::GroupKind,
     machines::metrics::{MachineGroupSample, MachinesSample},
     metrics::GroupSample,
-    plan::machines::Phase,
 };
 
 impl Groups {

@@ -1,9 +1,8 @@
 //! Metrics for the load of each shard and the desired number of shards.
 
 use common::metrics::{float_gauges, gauges};
+use controller_api::JitsiStatus;
 use prometheus::{GaugeVec, IntGaugeVec, Registry};
-
-use crate::api::JitsiStatus;
 
 /// Load of all shards and Jitsi resources, each identified by namespace and name.
 #[derive(Clone, Debug, Default, PartialEq)]

@@ -3,9 +3,8 @@
 use std::time::Duration;
 
 use common::metrics::{counter, counters, float_gauge, float_gauges, gauge, gauges, histograms};
+use controller_api::{GroupKind, GroupStatus};
 use prometheus::{Gauge, GaugeVec, HistogramVec, IntCounter, IntCounterVec, IntGauge, IntGaugeVec, Registry};
-
-use crate::api::{GroupKind, GroupStatus};
 
 /// The buckets of jitsi-autoscaler's request duration histogram.
 const BUCKETS: [f64; 8] = [0.003, 0.01, 0.05, 0.1, 0.3, 1.0, 2.5, 10.0];

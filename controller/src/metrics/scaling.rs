@@ -6,11 +6,11 @@
 use std::collections::BTreeMap;
 
 use common::metrics::counters;
+use controller_api::GroupKind;
 use parking_lot::{Mutex, MutexGuard};
 use prometheus::{IntCounterVec, Registry};
 
 use super::rest::GroupSample;
-use crate::api::GroupKind;
 
 /// Counts of the scaling actions of one group.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -107,8 +107,10 @@ impl ScalingCounters {
 
 #[cfg(test)]
 mod tests {
+    use controller_api::GroupStatus;
+
     use super::*;
-    use crate::{api::GroupStatus, metrics::Metrics};
+    use crate::metrics::Metrics;
 
     fn seen(namespace: &str, name: &str) -> GroupSample {
         GroupSample {

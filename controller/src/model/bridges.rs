@@ -2,14 +2,13 @@
 
 use std::{collections::BTreeMap, time::Duration};
 
-use super::pod::PodModel;
-use crate::{
-    api::{BridgeServiceSpec, ExposureType, Failover, GroupKind, MoveEndpoints},
-    plan::{
-        bridges::Ports,
-        scaling::{Basis, GroupModel, Options},
-    },
+use controller_api::{BridgeServiceSpec, ExposureType, Failover, GroupKind, MoveEndpoints};
+use controller_plan::{
+    bridges::Ports,
+    scaling::{Basis, GroupModel, Options},
 };
+
+use super::pod::PodModel;
 
 /// The rule that determines the number of bridges.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -1,6 +1,6 @@
 //! Names of the components.
 
-use crate::api::GroupKind;
+use controller_api::GroupKind;
 
 /// A component of a deployment.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]

@@ -1,6 +1,6 @@
 //! Desired state of the access from outside the cluster.
 
-use crate::api::BridgeServiceSpec;
+use controller_api::BridgeServiceSpec;
 
 /// Desired state of the access to Prosody from outside the cluster.
 #[derive(Clone, Debug, Default, PartialEq)]

@@ -2,8 +2,9 @@
 
 use std::time::Duration;
 
+use controller_plan::scaling::GroupModel;
+
 use super::pod::PodModel;
-use crate::plan::scaling::GroupModel;
 
 /// Desired state of Jigasi.
 #[derive(Clone, Debug, PartialEq)]

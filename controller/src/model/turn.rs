@@ -1,8 +1,7 @@
 //! Desired state of the TURN server that the controller runs.
 
+use controller_api::BridgeServiceSpec;
 use k8s_openapi::api::core::v1::{ResourceRequirements, SecretKeySelector};
-
-use crate::api::BridgeServiceSpec;
 
 /// Desired state of the coturn containers and their Service.
 #[derive(Clone, Debug, PartialEq)]

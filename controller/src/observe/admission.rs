@@ -5,6 +5,7 @@
 
 use std::time::Duration;
 
+use controller_plan::elapsed;
 use jiff::Timestamp;
 use k8s_openapi::api::{apps::v1::StatefulSet, core::v1::Pod};
 use kube::{
@@ -12,10 +13,7 @@ use kube::{
     api::{DynamicObject, ObjectMeta, PostParams},
 };
 
-use crate::{
-    apply::{LiveObjects, read},
-    plan::elapsed,
-};
+use crate::apply::{LiveObjects, read};
 
 /// Time that a new StatefulSet gets to create its first pod.
 const CREATION_TIMEOUT: Duration = Duration::from_secs(15);

@@ -1,8 +1,7 @@
 //! Reads the addresses of the Service through which machines outside the cluster reach Prosody.
 
+use controller_api::OutsideStatus;
 use k8s_openapi::api::core::v1::Service;
-
-use crate::api::OutsideStatus;
 
 /// Returns the status for the Service `NAME-xmpp`.
 pub(crate) fn outside_status(service: &Service) -> OutsideStatus {

@@ -2,15 +2,13 @@
 
 use std::{net::IpAddr, str::FromStr};
 
+use controller_api::REPORT;
+use controller_plan::report::{REPORT_LIMIT, Report};
 use jiff::Timestamp;
 use k8s_openapi::api::core::v1::{ContainerState, ContainerStatus, Pod, PodCondition};
 use kube::ResourceExt;
 
-use crate::{
-    api::REPORT,
-    plan::report::{REPORT_LIMIT, Report},
-    resources::pod::main_container,
-};
+use crate::resources::pod::main_container;
 
 /// Read-only view of a pod, shared by the reconcilers and the REST API so that they interpret a pod in the same way.
 #[derive(Clone, Copy)]

@@ -2,21 +2,19 @@
 
 use std::net::IpAddr;
 
+use controller_api::{
+    BUCKET_ERROR, PROTECTED_UNTIL, RECORDING_OUTCOME, RECORDING_WAITS, SITE_ERROR, STATE_LABEL, TEMPLATE_REVISION,
+};
+use controller_plan::{
+    bridges::PodPhase,
+    recorders::{Recorder, SHORT_GRACE_SECS},
+    report::{Busy, Report},
+};
 use jiff::Timestamp;
 use k8s_openapi::api::core::v1::Pod;
 use kube::ResourceExt;
 
 use super::PodView;
-use crate::{
-    api::{
-        BUCKET_ERROR, PROTECTED_UNTIL, RECORDING_OUTCOME, RECORDING_WAITS, SITE_ERROR, STATE_LABEL, TEMPLATE_REVISION,
-    },
-    plan::{
-        bridges::PodPhase,
-        recorders::{Recorder, SHORT_GRACE_SECS},
-        report::{Busy, Report},
-    },
-};
 
 /// Builds a [`Recorder`] from its pod alone. `revision` is the desired template revision; `None` accepts any revision.
 #[must_use]
@@ -155,10 +153,10 @@ fn unready_since(pod: PodView<'_>) -> Option<Timestamp> {
 
 #[cfg(test)]
 mod tests {
+    use controller_api::REPORT;
     use serde_json::json;
 
     use super::*;
-    use crate::api::REPORT;
 
     #[allow(clippy::needless_pass_by_value, reason = "test helper that takes a json! value")]
     fn pod(status: serde_json::Value) -> Pod {

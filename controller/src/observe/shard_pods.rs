@@ -2,15 +2,13 @@
 
 use std::collections::BTreeMap;
 
+use controller_api::SHUTDOWN_SINCE;
+use controller_plan::{drain::STABILITY_PERIOD, elapsed, shard::DEAD_BRIDGE_TTL};
 use jiff::Timestamp;
 use k8s_openapi::api::core::v1::Pod;
 use kube::ResourceExt;
 
 use super::{PodView, recorder::holds_recording};
-use crate::{
-    api::SHUTDOWN_SINCE,
-    plan::{drain::STABILITY_PERIOD, elapsed, shard::DEAD_BRIDGE_TTL},
-};
 
 /// Messages from Kubernetes are truncated to this many characters.
 const MAX_MESSAGE_CHARS: usize = 1000;

@@ -2,17 +2,15 @@
 
 use std::collections::BTreeSet;
 
+use controller_plan::{
+    count,
+    machines::{Limit, Machine, Phase, Reason, Snapshot},
+    report::Busy,
+};
 use jiff::Timestamp;
 
 use super::view::{GroupRow, InstanceRow, MachineTotals, PageView, display_name};
-use crate::{
-    machines::{Group, Groups},
-    plan::{
-        count,
-        machines::{Limit, Machine, Phase, Reason, Snapshot},
-        report::Busy,
-    },
-};
+use crate::machines::{Group, Groups};
 
 /// Builds the status page's view of all groups of machines. `name` is the name of the installation.
 pub(super) fn view(name: &str, groups: &Groups, now: Timestamp) -> PageView {

@@ -2,17 +2,14 @@
 
 use std::collections::BTreeMap;
 
+use controller_api::{DRAIN_REASON, GroupKind, GroupStatus, JitsiShard, JitsiStatus};
+use controller_plan::report::{Busy, Report};
 use jiff::Timestamp;
 use k8s_openapi::api::core::v1::Pod;
 use kube::ResourceExt;
 use serde::Serialize;
 
-use crate::{
-    api::{DRAIN_REASON, GroupKind, GroupStatus, JitsiShard, JitsiStatus},
-    metrics::LoadSample,
-    plan::report::{Busy, Report},
-    rest::instance::Instance,
-};
+use crate::{metrics::LoadSample, rest::instance::Instance};
 
 /// Maximum number of instances to list. The rest are only counted.
 const MAX_INSTANCES: usize = 1000;
@@ -246,10 +243,10 @@ fn state(kind: GroupKind, instance: &Instance<'_>, report: &Report) -> &'static 
 
 #[cfg(test)]
 mod tests {
+    use controller_api::{DRAIN_SINCE, REPORT, SHARD_LABEL, SHUTDOWN_SINCE};
     use serde_json::json;
 
     use super::*;
-    use crate::api::{DRAIN_SINCE, REPORT, SHARD_LABEL, SHUTDOWN_SINCE};
 
     fn pod(kind: &str, annotations: &serde_json::Value) -> Pod {
         let labels = json!({SHARD_LABEL: "meet-0", "app.kubernetes.io/component": kind});

@@ -3,19 +3,17 @@
 
 use std::{collections::BTreeMap, time::Duration};
 
+use controller_api::GroupKind;
+use controller_plan::{
+    Note, elapsed,
+    report::Report,
+    scaling::{Sample, Samples},
+};
 use jiff::Timestamp;
 use parking_lot::{Mutex, MutexGuard};
 
 use super::{jicofo_poller::JicofoPoller, nodes::Nodes, refusal::Refusals, refused_shards::RefusedShards};
-use crate::{
-    api::GroupKind,
-    build::Kinds,
-    plan::{
-        Note, elapsed,
-        report::Report,
-        scaling::{Sample, Samples},
-    },
-};
+use crate::build::Kinds;
 
 /// The leader's in-memory state. Groups are indexed by shard UID and kind.
 #[derive(Debug, Default)]

@@ -20,27 +20,26 @@ mod status;
 
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
+use controller_api::{DRAIN_FINALIZER, GroupKind, GroupStatus, INITIAL_SIZES, JitsiShard, SHARD_LABEL};
 use k8s_openapi::api::core::v1::{ConfigMap, Pod, Secret};
 use kube::{Api, Resource, ResourceExt, api::ObjectMeta, core::DeserializeGuard, runtime::controller::Action};
 
 use self::{capacity::Capacity, context::GroupContext};
 use super::{
-    Context, Error, in_force,
-    in_force::{Access, InForce},
+    Context, Error,
+    in_force::{self, Access, InForce},
     recordings,
     requeue::GROUP_POLL_INTERVAL,
     retained,
 };
 use crate::{
-    api::{DRAIN_FINALIZER, GroupKind, GroupStatus, INITIAL_SIZES, JitsiShard, SHARD_LABEL},
     apply::{ownership, read},
     build,
     kube_client::pass,
     metrics::Observation,
     model::{Owner, ShardModel},
-    observe,
     observe::{
-        PodView,
+        self, PodView,
         recorder::{bucket_advice, is_stranded, is_waiting},
     },
 };

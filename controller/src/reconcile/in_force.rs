@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use controller_api::{Jitsi, JitsiShard, ShardTemplate};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use kube::{
     Api, Resource, ResourceExt,
@@ -13,18 +14,14 @@ use serde_json::{Value, json};
 
 use super::{Context, Error, malformed, stored_state::StoredState};
 use crate::{
-    api::{Jitsi, JitsiShard, ShardTemplate},
-    apply,
-    apply::ownership,
-    build,
-    build::templates,
+    apply::{self, ownership},
+    build::{self, templates},
     kube_client::pass,
     model::{JitsiModel, Owner, Problem, ShardModel},
     observe,
     resources::references::Reference,
     status::Rejection,
-    validate,
-    validate::{Defaults, Existing, Invalid},
+    validate::{self, Defaults, Existing, Invalid},
 };
 
 /// Spec fields whose current values apply even while the rest of the spec is invalid. This is safe because the API

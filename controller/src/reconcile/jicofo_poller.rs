@@ -2,18 +2,16 @@
 
 use std::{collections::BTreeMap, time::Duration};
 
+use controller_plan::{
+    demand::Load,
+    elapsed,
+    shard::{DEAD_BRIDGE_TTL, JicofoStats},
+};
 use jiff::Timestamp;
 use parking_lot::{Mutex, MutexGuard};
 
 use super::requeue::RESYNC_INTERVAL;
-use crate::{
-    observe::ShardPods,
-    plan::{
-        demand::Load,
-        elapsed,
-        shard::{DEAD_BRIDGE_TTL, JicofoStats},
-    },
-};
+use crate::observe::ShardPods;
 
 /// Time that Jicofo may need to log in after Prosody restarts.
 const LOGIN_TIMEOUT: Duration = Duration::from_secs(20);

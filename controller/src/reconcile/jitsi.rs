@@ -16,28 +16,26 @@ mod version;
 
 use std::{sync::Arc, time::Duration};
 
+use controller_api::Jitsi;
+use controller_plan::{
+    Note,
+    demand::Outcome,
+    shards::{Observed, Plan, Shard, Wanted},
+};
 use kube::{Resource, core::DeserializeGuard, runtime::controller::Action};
 use serde_json::json;
 
 use self::{act::Creations, reconciler::JitsiReconciler};
 use super::{
-    Context, Error, in_force,
-    in_force::{Access, InForce},
+    Context, Error,
+    in_force::{self, Access, InForce},
     recordings,
     requeue::{GROUP_POLL_INTERVAL, RESYNC_INTERVAL},
-    status,
-    status::COUNTS_INTERVAL,
+    status::{self, COUNTS_INTERVAL},
 };
 use crate::{
-    api::Jitsi,
-    apply,
-    apply::Refusals,
+    apply::{self, Refusals},
     build::JitsiObjects,
-    plan::{
-        Note,
-        demand::Outcome,
-        shards::{Observed, Plan, Shard, Wanted},
-    },
     status::{new_stall, new_warnings},
 };
 

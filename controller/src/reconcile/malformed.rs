@@ -1,6 +1,7 @@
 //! Handles resources that the API server accepts but the controller cannot parse. This happens because parts of the CRD
 //! schema accept arbitrary fields, and because CRDs change between releases.
 
+use controller_plan::Note;
 use kube::{
     Resource,
     api::{ApiResource, DynamicObject},
@@ -8,7 +9,7 @@ use kube::{
 };
 
 use super::{Context, Error, status};
-use crate::{plan::Note, status::Rejection};
+use crate::status::Rejection;
 
 /// Reports a malformed resource in its status and an event. Returns the error with which the reconcile ends.
 pub(super) async fn report<K>(context: &Context, object: &DynamicObject, why: String) -> Error

@@ -8,13 +8,14 @@ use std::{
     time::Duration,
 };
 
+use controller_plan::elapsed;
 use futures_util::{StreamExt, stream};
 use jiff::Timestamp;
 use k8s_openapi::api::core::v1::Node;
 use kube::{Api, Client};
 use parking_lot::Mutex;
 
-use crate::{apply::read, kube_client::pass, plan::elapsed};
+use crate::{apply::read, kube_client::pass};
 
 /// Time for which a node's state is cached. All shards share the cache.
 const CACHE_TTL: Duration = Duration::from_secs(9);

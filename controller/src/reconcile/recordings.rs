@@ -2,13 +2,14 @@
 //!
 //! A Jitsi does both for all of its recorders, because a recording can outlive the spec and the service of its shard.
 
+use controller_api::{BUCKET, GroupKind};
+use controller_plan::count;
 use k8s_openapi::api::core::v1::Pod;
 use kube::{Api, ResourceExt, api::Patch};
 use serde_json::json;
 
 use super::Context;
 use crate::{
-    api::{BUCKET, GroupKind},
     apply::{self, MANAGER, patching, write},
     build,
     model::ShardModel,
@@ -16,7 +17,6 @@ use crate::{
         PodView,
         recorder::{bucket_advice, is_stranded, is_waiting},
     },
-    plan::count,
     resources::references::BUCKET_KEYS_VOLUME,
     status::{Fact, kinds},
 };

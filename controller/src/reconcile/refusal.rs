@@ -2,12 +2,14 @@
 
 use std::{collections::BTreeMap, time::Duration};
 
+use controller_api::GroupKind;
+use controller_plan::elapsed;
 use jiff::Timestamp;
 use kube::Client;
 use parking_lot::Mutex;
 
 use super::Error;
-use crate::{api::GroupKind, apply::LiveObjects, observe::admission, plan::elapsed};
+use crate::{apply::LiveObjects, observe::admission};
 
 /// Time for which the first rejection message is kept instead of being replaced by later ones. An admission webhook's
 /// message may differ for every request, and each status change would trigger another reconcile.

@@ -6,17 +6,16 @@
 
 use std::collections::BTreeSet;
 
+use controller_api::{JitsiShard, Phase, SHARD_LABEL, ShardStatus};
+use controller_plan::count;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use kube::ResourceExt;
 
 use super::{Context, status};
 use crate::{
-    api::{JitsiShard, Phase, SHARD_LABEL, ShardStatus},
-    apply,
-    apply::LiveObjects,
+    apply::{self, LiveObjects},
     build::{self, Kinds, Object},
     observe::{self, PodView, recorder::holds_recording},
-    plan::count,
     status::{Fact, conditions, find, kinds},
 };
 

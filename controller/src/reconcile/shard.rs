@@ -26,23 +26,27 @@ mod web_scaling;
 
 use std::{sync::Arc, time::Duration};
 
+use controller_api::{JitsiShard, Phase, ShardStatus};
+use controller_plan::{
+    Note,
+    drain::{self, Progress},
+};
 use kube::{Resource, ResourceExt, core::DeserializeGuard, runtime::controller::Action};
 
 pub use self::finalizer::release_shards_if_terminating;
 use self::{planning::ShardPlan, reconciler::ShardReconciler};
 use super::{
-    Context, Error, in_force, in_force::Access, requeue::RESYNC_INTERVAL, retained, status, status::COUNTS_INTERVAL,
+    Context, Error,
+    in_force::{self, Access},
+    requeue::RESYNC_INTERVAL,
+    retained,
+    status::{self, COUNTS_INTERVAL},
 };
 use crate::{
-    api::{JitsiShard, Phase, ShardStatus},
     apply::{self, ownership},
     build::ShardObjects,
     kube_client::pass,
     observe::{self, OwnerState, rollout::Rollout},
-    plan::{
-        Note,
-        drain::{self, Progress},
-    },
 };
 
 /// Requeue interval while a component is not ready. This loop does not watch pods, so it polls for the cause.

@@ -2,6 +2,8 @@
 
 use std::time::Duration;
 
+use controller_api::{AutoscalingStatus, JitsiStatus, Phase, ShardStatus, ShardSummary};
+use controller_plan::drain;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, ObjectMeta};
 use kube::{
     Api, Resource,
@@ -13,11 +15,8 @@ use serde_json::{Value, json};
 
 use super::{Context, Error};
 use crate::{
-    api::{AutoscalingStatus, JitsiStatus, Phase, ShardStatus, ShardSummary},
-    apply,
-    apply::STATUS_MANAGER,
+    apply::{self, STATUS_MANAGER},
     kube_client::pass,
-    plan::drain,
     status::{Rejection, conditions},
 };
 

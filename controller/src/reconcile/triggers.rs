@@ -4,10 +4,11 @@
 
 use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
+use controller_plan::shard::JicofoStats;
 use futures_util::{Stream, StreamExt, future::join_all, stream};
 
 use super::Context;
-use crate::{observe, plan::shard::JicofoStats};
+use crate::observe;
 
 /// Interval at which every Jicofo is polled.
 const POLL_INTERVAL: Duration = Duration::from_secs(2);

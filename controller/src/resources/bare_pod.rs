@@ -1,12 +1,10 @@
 //! Bare pods: pods that the controller creates and deletes individually, without a workload resource.
 
+use controller_api::{ATTEMPT, DRAIN_REQUESTED, PROTECTED_UNTIL, SERVES, TEMPLATE_REVISION};
 use k8s_openapi::api::core::v1::{Pod, PodTemplateSpec};
 
 use super::labels::shard_meta;
-use crate::{
-    api::{ATTEMPT, DRAIN_REQUESTED, PROTECTED_UNTIL, SERVES, TEMPLATE_REVISION},
-    model::{Component, ShardModel},
-};
+use crate::model::{Component, ShardModel};
 
 /// Seconds added to the shutdown timeout to get the termination grace period: a minute for Jicofo to move the remaining
 /// participants, and time for the JVM to exit.

@@ -1,9 +1,10 @@
 //! The inputs from which a component builds its objects.
 
+use controller_api::ShardState;
 use k8s_openapi::api::apps::v1::StatefulSet;
 
 use super::{object::Kinds, secrets::JitsiSecrets, shard::WiredShard};
-use crate::{api::ShardState, model::JitsiModel};
+use crate::model::JitsiModel;
 
 /// The input for a component's objects in one shard.
 pub(crate) struct ShardContext<'a> {

@@ -2,13 +2,11 @@
 
 use std::collections::BTreeMap;
 
+use controller_api::{JITSI_LABEL, SHARD_LABEL};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{LabelSelector, ObjectMeta};
 
 use super::object::Object;
-use crate::{
-    api::{JITSI_LABEL, SHARD_LABEL},
-    model::{Component, JitsiModel, ShardModel},
-};
+use crate::model::{Component, JitsiModel, ShardModel};
 
 /// Returns the name of a component's objects in a shard or Jitsi, such as `meet-0-prosody`.
 pub fn name(prefix: &str, component: Component) -> String {

@@ -2,14 +2,12 @@
 
 pub(crate) mod merge;
 
+use controller_api::{BUILT_IN_CONTAINERS, BUILT_IN_INIT_CONTAINERS};
 use k8s_openapi::api::core::v1::PodTemplateSpec;
 use serde_json::{Map, Value, json};
 
 use super::{object::Object, references};
-use crate::{
-    api::{BUILT_IN_CONTAINERS, BUILT_IN_INIT_CONTAINERS},
-    model::{Component, Overlay, Overlays},
-};
+use crate::model::{Component, Overlay, Overlays};
 
 /// Merges two overlays into a component's pod template: first the overlay for all pods, then the component's own.
 /// Checksums and revisions must be computed from the result.

@@ -1,5 +1,6 @@
 //! NetworkPolicies and PodDisruptionBudgets, derived from what each component declares in its `Wiring`.
 
+use controller_api::{PROTECTED_LABEL, SHARD_LABEL};
 use k8s_openapi::{
     api::{
         networking::v1::{
@@ -16,10 +17,7 @@ use super::{
     shard::WiredShard,
     wiring::{Budget, Client, Listener, Port, Wiring},
 };
-use crate::{
-    api::{PROTECTED_LABEL, SHARD_LABEL},
-    model::{Component, JitsiModel, NetworkModel, ShardModel},
-};
+use crate::model::{Component, JitsiModel, NetworkModel, ShardModel};
 
 /// Returns the policies and budgets of all components of a shard.
 pub(crate) fn for_shard(shard: &WiredShard<'_>, in_use: bool) -> Vec<Object> {

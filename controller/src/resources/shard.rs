@@ -4,6 +4,7 @@
 //! that Prosody or Jicofo may read. Entries that a component declares as exclusive are set on its container only, so
 //! that changing them does not replace the shard.
 
+use controller_api::GroupKind;
 use k8s_openapi::api::core::v1::{ConfigMap, EnvVar, PodTemplateSpec};
 
 use super::{
@@ -15,10 +16,7 @@ use super::{
     pod::Parts,
     wiring::{Descriptor, MountedVolume, Wiring, unique_passwords},
 };
-use crate::{
-    api::GroupKind,
-    model::{Component, ShardModel},
-};
+use crate::model::{Component, ShardModel};
 
 /// Pod annotation that restarts a pod when the shared environment changes, since pods read it only at startup.
 const ENV_CHECKSUM: &str = "apps.jit.si/env-checksum";

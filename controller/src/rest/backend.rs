@@ -2,6 +2,8 @@
 
 use std::net::IpAddr;
 
+use controller_api::GroupSpec;
+use controller_plan::{machines::Membership, report::Report};
 use futures_util::future::BoxFuture;
 use jiff::Timestamp;
 use serde_json::Value;
@@ -17,10 +19,8 @@ use super::{
     wire::Command,
 };
 use crate::{
-    api::GroupSpec,
     audit::Item,
     metrics::{RestMetrics, SidecarOutcome},
-    plan::{machines::Membership, report::Report},
 };
 
 /// Result of a backend operation.

@@ -28,13 +28,12 @@ pub fn instance_audit(items: &[Item], pods: &[Pod]) -> Vec<InstanceAudit> {
 }
 
 pub mod view {
+    use controller_api::{GroupSpec, ScheduleSpec};
+
     pub use crate::rest::group::KEPT_PERIODS;
-    use crate::{
-        api::{GroupSpec, ScheduleSpec},
-        rest::{
-            find::Found,
-            wire::{Group, ScheduleAnswer},
-        },
+    use crate::rest::{
+        find::Found,
+        wire::{Group, ScheduleAnswer},
     };
 
     #[must_use]
@@ -64,14 +63,12 @@ pub mod view {
 }
 
 pub mod change {
+    use controller_api::GroupSpec;
     use jiff::Timestamp;
     use serde_json::Value;
 
     pub use crate::rest::edit::partial;
-    use crate::{
-        api::GroupSpec,
-        rest::{edit, find::Found, refusal::Refusal},
-    };
+    use crate::rest::{edit, find::Found, refusal::Refusal};
 
     pub fn desired(found: &Found, own: GroupSpec, body: &Value, now: Timestamp) -> Result<GroupSpec, Refusal> {
         edit::desired(&found.scaling_group(), own, body, now)

@@ -5,6 +5,7 @@
 mod schedule;
 mod values;
 
+use controller_api::{DesiredOverride, GroupSpec, ScalingSpec, TimeText};
 use jiff::Timestamp;
 use serde_json::{Map, Value};
 
@@ -19,7 +20,6 @@ use super::{
     group::{KEPT_PERIODS, ScalingGroup},
     refusal::{Problem, Refusal},
 };
-use crate::api::{DesiredOverride, GroupSpec, ScalingSpec, TimeText};
 
 const DURATION_SECS_RANGE: std::ops::RangeInclusive<i64> = 1..=30 * 86_400;
 /// The scaling options that `PUT …/desired` sets.

@@ -1,12 +1,10 @@
 //! A scaling group as the routes see it, and its conversion to jitsi-autoscaler's representation. No I/O.
 
+use controller_api::{GroupSpec, GroupStatus, OptionsSpec, PeriodSpec, ScheduleSpec};
+use controller_plan::scaling::{GroupModel, Options};
 use serde_json::{Map, Value};
 
 use super::wire::{Group, ScalingOptions, ScheduleAnswer};
-use crate::{
-    api::{GroupSpec, GroupStatus, OptionsSpec, PeriodSpec, ScheduleSpec},
-    plan::scaling::{GroupModel, Options},
-};
 
 /// Key in `kept` that stores the unsupported options of schedule periods, by period name.
 pub const KEPT_PERIODS: &str = "scheduledScalingPeriods";

@@ -1,18 +1,16 @@
 //! Reads the state of an instance from its pod: the latest report and pending requests. No I/O.
 
+use controller_api::{
+    DRAIN_SINCE, GroupKind, PROTECTED_UNTIL, RECONFIGURE_REQUESTED, SHARD_LABEL, SHUTDOWN_REQUESTED, SHUTDOWN_SINCE,
+};
+use controller_plan::report::Report;
 use jiff::Timestamp;
 use k8s_openapi::api::core::v1::Pod;
 use kube::ResourceExt;
 
 use super::backend::InstanceState;
 pub use super::sidecar::state::{SidecarState, sanitize_text};
-use crate::{
-    api::{
-        DRAIN_SINCE, GroupKind, PROTECTED_UNTIL, RECONFIGURE_REQUESTED, SHARD_LABEL, SHUTDOWN_REQUESTED, SHUTDOWN_SINCE,
-    },
-    observe::PodView,
-    plan::report::Report,
-};
+use crate::observe::PodView;
 
 /// Annotation on a pod: its sidecar's metadata and status flags, as JSON of at most 1 KiB ([`SidecarState`]).
 pub const SIDECAR: &str = "apps.jit.si/sidecar";
@@ -161,10 +159,11 @@ pub use self::{SidecarState as Said, sanitize_text as word};
 
 #[cfg(test)]
 mod tests {
+    use controller_api::REPORT;
+    use controller_plan::report::REPORT_LIMIT;
     use serde_json::json;
 
     use super::*;
-    use crate::{api::REPORT, plan::report::REPORT_LIMIT};
 
     #[test]
     fn oversized_report_is_ignored() {

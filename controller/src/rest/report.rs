@@ -1,5 +1,7 @@
 //! Builds the response of `GET /groups/:name/report`. No I/O.
 
+use controller_api::GroupKind;
+use controller_plan::report::{Busy, Report};
 use jiff::Timestamp;
 use serde_json::{Value, json};
 
@@ -7,10 +9,6 @@ use super::{
     backend::InstanceState,
     group::ScalingGroup,
     wire::{GroupReport, InstanceReport},
-};
-use crate::{
-    api::GroupKind,
-    plan::report::{Busy, Report},
 };
 
 const UNKNOWN: &str = "unknown";

@@ -2,11 +2,10 @@
 
 use std::collections::BTreeMap;
 
+use controller_api::{PeriodSpec, ScheduleSpec};
 use schemars::JsonSchema;
 use serde::{Serialize, Serializer};
 use serde_json::{Map, Value};
-
-use crate::api::{PeriodSpec, ScheduleSpec};
 
 /// A group of instances: the bridges, recorders or Jigasi pods of one shard, or a set of machines.
 #[derive(Clone, Debug, PartialEq, Serialize, JsonSchema)]

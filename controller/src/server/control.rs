@@ -2,12 +2,19 @@
 
 use std::{fmt::Debug, future::ready, pin::pin, sync::Arc, time::Duration};
 
+use common::error::error_chain;
+use controller_api::{Jitsi, JitsiShard, Phase};
+use controller_plan::Note;
 use futures_util::{FutureExt, StreamExt, future::FusedFuture};
 use k8s_openapi::api::core::v1::ObjectReference;
 use kube::{
     Api, Resource,
     core::{DeserializeGuard, NamespaceResourceScope},
-    runtime::{Controller, controller, controller::Action, watcher},
+    runtime::{
+        Controller,
+        controller::{self, Action},
+        watcher,
+    },
 };
 use serde::de::DeserializeOwned;
 use tokio::{
@@ -22,18 +29,15 @@ use super::{
     watches::{Trigger, Watches},
 };
 use crate::{
-    api::{Jitsi, JitsiShard, Phase},
     apply::scoped,
     kube_client::{
         cache::WatchCache,
-        error_chain, pass,
+        pass,
         watch::{RetryDelay, is_expired},
     },
     lease::Leadership,
     metrics::ShardSample,
-    plan::Note,
-    reconcile,
-    reconcile::{Context, Error, Kind},
+    reconcile::{self, Context, Error, Kind},
 };
 
 /// Debounce delay that merges a burst of changes into one reconcile. A rollout produces about a dozen changes.

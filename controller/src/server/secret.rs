@@ -69,7 +69,7 @@ async fn key(api: &Api<Secret>, name: &str) -> Result<Option<Vec<u8>>, crate::ap
         return Ok(of(existing).filter(|key| key.len() >= 16));
     }
 
-    let key: Vec<u8> = crate::random::generator().random::<[u8; 32]>().to_vec();
+    let key: Vec<u8> = common::random::generator().random::<[u8; 32]>().to_vec();
     let labels = [("app.kubernetes.io/name", "roompin"), ("app.kubernetes.io/component", "controller")];
     let secret = Secret {
         metadata: ObjectMeta {

@@ -2,7 +2,8 @@
 
 use std::{fmt::Debug, time::Duration};
 
-use common::backoff::Backoff;
+use common::{backoff::Backoff, error::error_chain};
+use controller_api::{JITSI_LABEL, Jitsi, JitsiShard, SHARD_LABEL};
 use futures_util::{FutureExt, Stream, future::join_all, stream};
 use k8s_openapi::api::core::v1::{ConfigMap, Node, Pod, Secret};
 use kube::{
@@ -19,13 +20,9 @@ use serde_json::{Value, json};
 use tokio::{sync::mpsc, time::Instant};
 
 use crate::{
-    api::{JITSI_LABEL, Jitsi, JitsiShard, SHARD_LABEL},
     apply::{self, ownership, scoped},
     build,
-    kube_client::{
-        cache::{WatchCache, plural},
-        error_chain,
-    },
+    kube_client::cache::{WatchCache, plural},
     reconcile::Context,
     validate,
 };

@@ -1,12 +1,11 @@
 //! Validates `spec.autoscaling`, which scales the number of shards with load.
 
-use crate::{
-    api::{AutoscalingSpec, GroupKind},
-    checks::{
-        problems::Problems,
-        scaling::{self, GroupSettings},
-    },
-    plan::demand::{Autoscaling, Load},
+use controller_api::{AutoscalingSpec, GroupKind};
+use controller_plan::demand::{Autoscaling, Load};
+
+use crate::checks::{
+    problems::Problems,
+    scaling::{self, GroupSettings},
 };
 
 const PATH: &str = "spec.autoscaling";

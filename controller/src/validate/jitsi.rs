@@ -1,5 +1,6 @@
 //! Validates a Jitsi.
 
+use controller_api::Jitsi;
 use kube::ResourceExt;
 
 use super::{
@@ -9,7 +10,6 @@ use super::{
     shard::{self, ShardIdentity},
 };
 use crate::{
-    api::Jitsi,
     build,
     checks::{
         defaults::Defaults,

@@ -3,12 +3,12 @@
 
 mod schema;
 
+use controller_api::BUILT_IN_CONTAINERS;
 use k8s_openapi::api::core::v1::PodTemplateSpec;
 use serde::Serialize;
 use serde_json::{Value, json};
 
 use crate::{
-    api::BUILT_IN_CONTAINERS,
     checks::{pod::reject_reserved, problems::Problems, syntax, variables},
     components,
     model::{Component, Overlay, Overlays},

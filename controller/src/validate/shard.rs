@@ -2,12 +2,12 @@
 
 use std::time::Duration;
 
+use controller_api::{JITSI_LABEL, JitsiShard, NetworkPolicySpec, ReconcileSettings, ShardTemplate, parse_time};
 use k8s_openapi::{api::networking::v1::NetworkPolicyPeer, apimachinery::pkg::apis::meta::v1::LabelSelector};
 use kube::ResourceExt;
 
 use super::{account, overlay};
 use crate::{
-    api::{JITSI_LABEL, JitsiShard, NetworkPolicySpec, ReconcileSettings, ShardTemplate, parse_time},
     build,
     checks::{
         defaults::Defaults,

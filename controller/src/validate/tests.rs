@@ -4,11 +4,11 @@ mod login;
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use controller_api::{Jitsi, JitsiShard};
 use k8s_openapi::ByteString;
 use serde_json::{Value, json};
 
 use super::*;
-use crate::api::{Jitsi, JitsiShard};
 
 fn resource(spec: &Value) -> Jitsi {
     serde_json::from_value(json!({

@@ -5,10 +5,11 @@
 
 use std::fs;
 
+use controller_api::ExposureType;
 use k8s_openapi::api::apps::v1::StatefulSet;
 
 use super::*;
-use crate::{api::ExposureType, webhook::Webhook};
+use crate::webhook::Webhook;
 
 const FILE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/src/build/tests/checksums.txt");
 const HEADER: &str = "\

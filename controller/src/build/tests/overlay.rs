@@ -1,7 +1,8 @@
 //! Tests of `podTemplate` in whole builds. The errors and warnings are in `validate/tests/advice.yaml`.
 
+use controller_api::{BUILT_IN_CONTAINERS, BUILT_IN_INIT_CONTAINERS};
+
 use super::{checksums::all_components, *};
-use crate::api::{BUILT_IN_CONTAINERS, BUILT_IN_INIT_CONTAINERS};
 
 /// Returns resources that together have every kind of pod.
 fn resources() -> [Jitsi; 3] {
@@ -78,7 +79,7 @@ fn overlay_of_a_component_comes_last_and_changes_only_its_pods_and_revision() {
         for (other, pod) in &after {
             assert_eq!(pod["spec"]["schedulerName"], if other == name { "own" } else { "all" }, "{name}, {other}");
         }
-        let revision = |pod: &Value| pod["metadata"]["annotations"][crate::api::TEMPLATE_REVISION].clone();
+        let revision = |pod: &Value| pod["metadata"]["annotations"][controller_api::TEMPLATE_REVISION].clone();
         assert!(revision(original).is_null() || revision(original) != revision(&after[name]), "{name}");
         let model = shard_model(&changed);
         let is_signalling = definition.signalling_template(&crate::components::wire(&model)).is_some();

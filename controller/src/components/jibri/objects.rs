@@ -2,14 +2,14 @@
 
 use std::collections::BTreeMap;
 
+use controller_api::{BUCKET, GroupKind, PROTECTED_UNTIL, RECORDING_OUTCOME, TEMPLATE_REVISION};
+use controller_plan::{recorders::mark::eviction, report::Busy};
 use jiff::Timestamp;
 use k8s_openapi::api::core::v1::{ConfigMap, Lifecycle, Pod, PodTemplateSpec, Toleration};
 
 use super::disk;
 use crate::{
-    api::{BUCKET, GroupKind, PROTECTED_UNTIL, RECORDING_OUTCOME, TEMPLATE_REVISION},
     model::{Component, RecordersModel, ShardModel},
-    plan::{recorders::mark::eviction, report::Busy},
     resources::{
         bare_pod::UNSETTLED,
         env,

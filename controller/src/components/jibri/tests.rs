@@ -1,10 +1,10 @@
 use std::{collections::BTreeMap, fs, process::Command, time::Duration};
 
+use controller_api::{GroupKind, TEMPLATE_REVISION};
 use k8s_openapi::api::core::v1::Pod;
 use serde_json::json;
 
 use crate::{
-    api::{GroupKind, TEMPLATE_REVISION},
     build::{
         RecorderSettings, recorder, recorder_revision,
         tests::{shell::Shell, *},

@@ -2,9 +2,10 @@
 
 use std::time::Duration;
 
+use controller_api::{GroupKind, OptionsSpec, RecorderSpec, ScalingSpec};
+
 use super::disk;
 use crate::{
-    api::{GroupKind, OptionsSpec, RecorderSpec, ScalingSpec},
     checks::{
         dependency::{self, Dependency, UNSAFE_IN_QUOTES},
         input::{SpecInput, duration},

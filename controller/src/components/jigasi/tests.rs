@@ -1,10 +1,10 @@
 use std::fs;
 
+use controller_api::Jitsi;
 use k8s_openapi::api::core::v1::EnvVar;
 use serde_json::{Value, json};
 
 use crate::{
-    api::Jitsi,
     build::{
         InstanceSettings, jigasi_pod,
         tests::{shell::Shell, *},

@@ -1,7 +1,8 @@
 //! Validates `spec.jigasi`.
 
+use controller_api::{GroupKind, JigasiSpec, ShardTemplate};
+
 use crate::{
-    api::{GroupKind, JigasiSpec, ShardTemplate},
     checks::{
         dependency::Existing,
         input::{DEFAULT_SHUTDOWN_TIMEOUT, SpecInput, duration},

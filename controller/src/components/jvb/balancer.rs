@@ -3,6 +3,7 @@
 //! The Service selects all bridges. Each of its ports targets a named container port, and Kubernetes omits pods that
 //! lack a port of that name. Giving each bridge a unique port name therefore routes each port to one bridge.
 
+use controller_api::ExposureType;
 use k8s_openapi::{
     api::core::v1::{Pod, Service, ServicePort, ServiceSpec},
     apimachinery::pkg::{
@@ -12,7 +13,6 @@ use k8s_openapi::{
 };
 
 use crate::{
-    api::ExposureType,
     model::{BridgesModel, Component, JitsiModel, ShardModel},
     resources::{
         labels::{Labels, jitsi_meta, jitsi_pods, name, shard_meta, shard_pods},

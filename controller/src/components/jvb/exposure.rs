@@ -1,5 +1,6 @@
 //! The ports, advertised addresses and Services through which media reaches a bridge.
 
+use controller_api::ExposureType;
 use k8s_openapi::{
     api::core::v1::{ContainerPort, EnvVar, Pod, Service, ServicePort, ServiceSpec},
     apimachinery::pkg::util::intstr::IntOrString,
@@ -7,7 +8,6 @@ use k8s_openapi::{
 
 use super::balancer::{self, without_controller};
 use crate::{
-    api::ExposureType,
     components::{media_router::objects::PORT as ROUTER_PORT, shared::ADVERTISED, turn::common::PEER_IP},
     model::{BridgesModel, Component, ShardModel},
     resources::{

@@ -2,11 +2,11 @@
 
 use std::collections::BTreeMap;
 
+use controller_api::PodSettings;
 use k8s_openapi::{api::core::v1::ResourceRequirements, apimachinery::pkg::api::resource::Quantity};
 use serde_json::json;
 
 use crate::{
-    api::PodSettings,
     checks::{pod::requests, problems::Problems},
     quantity::amount,
 };

@@ -1,5 +1,6 @@
 //! Pods and the DaemonSet of the bridges.
 
+use controller_api::{BALANCER, ExposureType, FIRST_PORT, SHARED_PORT};
 use k8s_openapi::{
     api::{
         apps::v1::{DaemonSet, DaemonSetSpec, DaemonSetUpdateStrategy, RollingUpdateDaemonSet},
@@ -13,7 +14,6 @@ use super::{
     routed, stop_hook,
 };
 use crate::{
-    api::{BALANCER, ExposureType, FIRST_PORT, SHARED_PORT},
     model::{Component, ShardModel},
     resources::{
         bare_pod::{InstanceSettings, bare},

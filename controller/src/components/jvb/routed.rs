@@ -2,9 +2,10 @@
 
 use std::net::IpAddr;
 
+use controller_api::{ExposureType, Failover, JITSI_LABEL, MEDIA_LABEL, TURN_LABEL};
+
 use super::exposure;
 use crate::{
-    api::{ExposureType, Failover, JITSI_LABEL, MEDIA_LABEL, TURN_LABEL},
     components::shared::JAVA_OPTIONS,
     model::ShardModel,
     resources::{bare_pod::InstanceSettings, labels::Labels, object::checksum},

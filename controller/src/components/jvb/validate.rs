@@ -1,8 +1,9 @@
 //! Validates `spec.jvb`.
 
+use controller_api::{BridgeSpec, ExposureType, GroupKind, JitsiSpec};
+
 use super::heap;
 use crate::{
-    api::{BridgeSpec, ExposureType, GroupKind, JitsiSpec},
     checks::{
         input::{DEFAULT_SHUTDOWN_TIMEOUT, SpecInput, duration},
         problems::Problems,

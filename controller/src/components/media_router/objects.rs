@@ -1,5 +1,6 @@
 //! The Deployment, Service and configuration of the media routers.
 
+use controller_api::{ExposureType, JITSI_LABEL, MEDIA_LABEL};
 use k8s_openapi::{
     api::core::v1::{ContainerPort, Probe, Service, ServicePort, ServiceSpec},
     apimachinery::pkg::apis::meta::v1::ObjectMeta,
@@ -7,7 +8,6 @@ use k8s_openapi::{
 use serde_json::{Value, json};
 
 use crate::{
-    api::{ExposureType, JITSI_LABEL, MEDIA_LABEL},
     components::{
         proxy::common::{self, ADMIN_PORT},
         turn::sidecar,

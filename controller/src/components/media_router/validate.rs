@@ -1,7 +1,8 @@
 //! Validates `spec.media` and the bridge settings that media routers depend on.
 
+use controller_api::{ExposureType, ShardTemplate, StrategyType};
+
 use crate::{
-    api::{ExposureType, ShardTemplate, StrategyType},
     checks::{
         defaults::Defaults,
         input::{DEFAULT_SHUTDOWN_TIMEOUT, duration},

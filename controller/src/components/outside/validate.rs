@@ -2,11 +2,11 @@
 
 use std::net::IpAddr;
 
+use controller_api::{JitsiSpec, ShardTemplate};
 use ipnet::IpNet;
 use serde_json::json;
 
 use crate::{
-    api::{JitsiSpec, ShardTemplate},
     checks::problems::Problems,
     model::{Component, JitsiModel, OutsideModel},
 };

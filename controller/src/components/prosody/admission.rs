@@ -2,13 +2,12 @@
 
 use std::collections::BTreeMap;
 
+use controller_api::{JwtSpec, ShardTemplate};
+
 use super::ldap;
-use crate::{
-    api::{JwtSpec, ShardTemplate},
-    checks::{
-        problems::Problems,
-        quoting::{javascript, lua},
-    },
+use crate::checks::{
+    problems::Problems,
+    quoting::{javascript, lua},
 };
 
 /// Returns the variables that configure authentication in the images.

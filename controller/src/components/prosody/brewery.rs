@@ -4,13 +4,13 @@
 //! The module is not important enough to restart Prosody for it. It is therefore not part of the signalling revision,
 //! and is not added to a Prosody that already runs without it.
 
+use controller_api::SIGNALLING_REVISION;
 use k8s_openapi::api::{
     apps::v1::StatefulSet,
     core::v1::{ConfigMap, EnvVar, Volume, VolumeMount},
 };
 
 use crate::{
-    api::SIGNALLING_REVISION,
     model::{Component, ShardModel},
     resources::{
         env,

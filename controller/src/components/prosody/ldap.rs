@@ -2,11 +2,14 @@
 
 use std::collections::BTreeMap;
 
+use controller_api::LdapSpec;
 use k8s_openapi::api::core::v1::{EnvVar, LocalObjectReference};
 
 use crate::{
-    api::LdapSpec,
-    checks::{dependency, dependency::Dependency, problems::Problems},
+    checks::{
+        dependency::{self, Dependency},
+        problems::Problems,
+    },
     model::ShardModel,
     resources::{env, pod, wiring::MountedVolume},
 };

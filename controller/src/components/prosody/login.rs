@@ -2,15 +2,14 @@
 //!
 //! The check reads the variables that Prosody's container actually receives, whichever fields they come from.
 
+use controller_api::{JitsiShardSpec, ShardTemplate};
 use k8s_openapi::api::core::v1::EnvVar;
 use serde_json::{Value, json};
 
 use super::objects;
 use crate::{
-    api::{JitsiShardSpec, ShardTemplate},
     checks::{
-        dependency,
-        dependency::Existing,
+        dependency::{self, Existing},
         input::SpecInput,
         problems::Problems,
         variables::{UNKNOWN, may_be_true, value},

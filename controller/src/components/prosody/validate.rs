@@ -1,9 +1,10 @@
 //! Validates `spec.prosody` and the other settings that Prosody implements: an external `turn` server, `jwt`,
 //! `accounts` and `ldap`.
 
+use controller_api::ShardTemplate;
+
 use super::{admission, ldap};
 use crate::{
-    api::ShardTemplate,
     checks::{
         dependency::{self, Dependency},
         input::SpecInput,

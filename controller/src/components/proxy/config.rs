@@ -1,11 +1,11 @@
 //! The configuration file of the proxies.
 
+use controller_api::{JITSI_LABEL, SHARD_LABEL, SHARD_STATE_LABEL};
 use ipnet::IpNet;
 use serde_json::{Map, Value, json};
 
 use super::common::ADMIN_PORT;
 use crate::{
-    api::{JITSI_LABEL, SHARD_LABEL, SHARD_STATE_LABEL},
     checks::syntax,
     model::{Component, JitsiModel, ProxyModel},
     resources::{

@@ -2,12 +2,13 @@
 
 use std::time::Duration;
 
+use controller_api::{HostName, JitsiSpec, ProxySpec, parse_time};
+
 use super::{
     common::to_yaml,
     config::{MAX_TRUSTED_PROXIES, config},
 };
 use crate::{
-    api::{HostName, JitsiSpec, ProxySpec, parse_time},
     checks::{
         defaults::Defaults,
         pod::{self, Source, requests},

@@ -1,11 +1,9 @@
 //! Tests of the shared builder, the whiteboard and Etherpad.
 
+use controller_api::Jitsi;
 use serde_json::{Value, json};
 
-use crate::{
-    api::Jitsi,
-    build::{Object, signalling_revision, tests::*},
-};
+use crate::build::{Object, signalling_revision, tests::*};
 
 fn services() -> Jitsi {
     jitsi_resource(include_str!("../../../tests/data/services.yaml"))

@@ -1,9 +1,9 @@
 //! Tests of the settings that subtitles add to a shard.
 
+use controller_api::{Jitsi, JitsiShard};
 use serde_json::{Value, json};
 
 use crate::{
-    api::{Jitsi, JitsiShard},
     build::tests::*,
     validate::{self, Defaults, Existing},
 };

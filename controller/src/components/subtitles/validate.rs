@@ -1,8 +1,9 @@
 //! Validates `spec.subtitles`, and adds its options to the environment of Jicofo and Prosody.
 
+use controller_api::{PodSettings, ShardTemplate, SubtitlesSpec};
+
 use super::objects::MODULE;
 use crate::{
-    api::{PodSettings, ShardTemplate, SubtitlesSpec},
     checks::{
         defaults::Defaults,
         dependency::{self, Dependency},

@@ -1,10 +1,10 @@
 //! Validates `spec.turn.server`. The bridge settings that TURN needs are validated in `media_router`.
 
+use controller_api::ShardTemplate;
 use k8s_openapi::api::core::v1::SecretKeySelector;
 
 use super::{common::CREDENTIALS, objects::secret_name};
 use crate::{
-    api::ShardTemplate,
     checks::{
         dependency::{self, Dependency},
         pod::requests,

@@ -3,8 +3,9 @@
 //! A node accepts anonymous clients, whatever Prosody requires. The check reads the variables that Prosody's container
 //! actually receives, so it covers `jwt`, `accounts`, `ldap`, `variables`, `env` and `podTemplate` alike.
 
+use controller_api::ShardTemplate;
+
 use crate::{
-    api::ShardTemplate,
     checks::{
         problems::Problems,
         variables::{is_true, may_be_true, value},

@@ -1,10 +1,10 @@
 //! The StatefulSet and Service of each visitor node.
 
+use controller_api::VISITOR_NODE_LABEL;
 use k8s_openapi::api::{apps::v1::StatefulSetSpec, core::v1::PodTemplateSpec};
 
 use crate::{
-    api::VISITOR_NODE_LABEL,
-    components::prosody::objects::{self as prosody, XMPP_PORT_NAME},
+    components::prosody::{objects as prosody, objects::XMPP_PORT_NAME},
     model::{Component, ShardModel, VisitorsModel},
     resources::{
         labels::{Target, name, shard_meta, shard_pods},

@@ -1,9 +1,9 @@
 //! Tests of the visitor nodes' objects, and of the rule against deployments that require a login.
 
+use controller_api::Jitsi;
 use serde_json::{Value, json};
 
 use crate::{
-    api::Jitsi,
     build::{Object, ShardObjects, signalling_revision, tests::*},
     validate::{self, Defaults},
 };

@@ -2,9 +2,10 @@
 
 use std::path::Path;
 
+use controller_api::VISITOR_VARIABLES;
+
 use super::{login, nginx};
 use crate::{
-    api::VISITOR_VARIABLES,
     checks::{input::SpecInput, pod::requests, problems::Problems},
     model::{ShardModel, VisitorsModel},
 };

@@ -1,10 +1,10 @@
 //! The Deployment and Service of the web servers.
 
+use controller_api::{REGION_LABEL, SHARD_STATE_LABEL, ShardState};
 use k8s_openapi::api::apps::v1::Deployment;
 
 use super::nginx;
 use crate::{
-    api::{REGION_LABEL, SHARD_STATE_LABEL, ShardState},
     model::{Component, ShardModel},
     resources::{
         labels::{Target, name, shard_pods},

@@ -1,9 +1,9 @@
 //! Validates `spec.web`.
 
+use controller_api::{ShardTemplate, WebSpec};
 use k8s_openapi::api::core::v1::LocalObjectReference;
 
 use crate::{
-    api::{ShardTemplate, WebSpec},
     checks::{
         dependency::{self, Dependency},
         input::SpecInput,

@@ -5,7 +5,7 @@
 use std::{error::Error as StdError, net::IpAddr, sync::Arc, time::Duration};
 
 use axum::body::Bytes;
-use common::backoff::Backoff;
+use common::{backoff::Backoff, error::error_chain};
 use http::{HeaderMap, HeaderValue, Method, StatusCode, Uri, header};
 use jiff::{Timestamp, fmt::rfc2822::DateTimeParser};
 use parking_lot::Mutex;
@@ -14,7 +14,6 @@ use serde_json::Value;
 use tokio::{sync::OnceCell, time::Instant};
 
 use super::{input::excerpt, provider::Error};
-use crate::kube_client::error_chain;
 
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
 /// Timeout of one attempt, from connecting to the end of the response.

@@ -3,9 +3,8 @@
 use std::time::Duration;
 
 use async_trait::async_trait;
+pub(crate) use controller_plan::machines::Power;
 use serde::{Deserialize, Serialize};
-
-pub(crate) use crate::plan::machines::Power;
 
 /// The fields of a group's definition that determine where and how its machines are launched.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]

@@ -3,6 +3,11 @@
 
 use std::sync::Arc;
 
+use common::random;
+use controller_plan::{
+    machines::{self, Event, Input, Plan, Provider, Reason, Summary},
+    scaling::GroupModel,
+};
 use jiff::{SignedDuration, Timestamp};
 use rand::{RngExt, rngs::StdRng};
 
@@ -14,11 +19,6 @@ use crate::{
         groups::Groups,
     },
     metrics::ScalingCounts,
-    plan::{
-        machines::{self, Event, Input, Plan, Provider, Reason, Summary},
-        scaling::GroupModel,
-    },
-    random,
 };
 
 /// Number of random characters in a machine's name. A launch whose response is lost is recognised by that name.

@@ -2,6 +2,7 @@
 
 use std::{collections::BTreeMap, fs};
 
+use controller_plan::machines::Power;
 use jiff::Timestamp;
 use parking_lot::Mutex;
 use serde_json::{Value, json};
@@ -9,14 +10,11 @@ use tempfile::TempDir;
 use tokio::{sync::oneshot, task::JoinHandle};
 
 use super::*;
-use crate::{
-    machines::{
-        cloud::{Capabilities, Cloud, Clouds, Launch, Scope, Target},
-        groups::Settings,
-        metrics::MachineMetrics,
-        testing::{definition, group, settings},
-    },
-    plan::machines::Power,
+use crate::machines::{
+    cloud::{Capabilities, Cloud, Clouds, Launch, Scope, Target},
+    groups::Settings,
+    metrics::MachineMetrics,
+    testing::{definition, group, settings},
 };
 
 const MINUTE: Duration = Duration::from_secs(60);

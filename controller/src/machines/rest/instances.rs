@@ -1,10 +1,10 @@
 //! Describes a group's machines for the group report and the instance audit. No I/O.
 
+use controller_plan::machines::{Machine, Phase, Power, Reason};
 use jiff::Timestamp;
 
 use crate::{
     machines::{group::Group, groups::Settings},
-    plan::machines::{Machine, Phase, Power, Reason},
     rest::backend::InstanceState,
 };
 

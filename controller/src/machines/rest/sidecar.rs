@@ -6,6 +6,7 @@
 
 use std::sync::Arc;
 
+use controller_plan::machines::{Identity, Origin};
 use jiff::Timestamp;
 
 use crate::{
@@ -15,7 +16,6 @@ use crate::{
         groups::{Error, Groups, Settings, Shared},
     },
     metrics::SidecarOutcome,
-    plan::machines::{Identity, Origin},
     rest::{
         backend::{SidecarMessage, SidecarReply},
         instance::SidecarState,

@@ -11,20 +11,17 @@ use axum::{
     body::{Body, to_bytes},
     http::{Request, header},
 };
+use controller_plan::machines::Timeouts;
 use serde_json::json;
 use tempfile::TempDir;
 use tower::ServiceExt;
 
 use super::*;
-use crate::{
-    machines::{
-        cloud,
-        cloud::{Capabilities, Cloud, Clouds, Launch, Scope, Target},
-        definition::GroupDefaults,
-        groups::Settings,
-        metrics::MachineMetrics,
-    },
-    plan::machines::Timeouts,
+use crate::machines::{
+    cloud::{self, Capabilities, Cloud, Clouds, Launch, Scope, Target},
+    definition::GroupDefaults,
+    groups::Settings,
+    metrics::MachineMetrics,
 };
 
 const NOW: &str = "2027-01-15T08:00:00.000Z";

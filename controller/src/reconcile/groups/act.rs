@@ -6,6 +6,11 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use controller_api::{GroupKind, JITSI_LABEL, SERVES, SHARD_LABEL, STATE_LABEL};
+use controller_plan::{
+    Note,
+    bridges::{Action, BridgeDrainState, NODE_DRAIN_BLOCKED},
+};
 use k8s_openapi::api::core::v1::Pod;
 use kube::{
     Api, Resource, ResourceExt,
@@ -20,16 +25,11 @@ use super::{
     pod_state,
 };
 use crate::{
-    api::{GroupKind, JITSI_LABEL, SERVES, SHARD_LABEL, STATE_LABEL},
     apply::{self, MANAGER, creating, patching, read, write},
     audit::{self, Entry},
     build::{self, InstanceSettings},
     kube_client::pass,
     observe::{PodView, placement::has_no_other_node},
-    plan::{
-        Note,
-        bridges::{Action, BridgeDrainState, NODE_DRAIN_BLOCKED},
-    },
     reconcile::Error,
 };
 

@@ -7,6 +7,7 @@
 
 use std::collections::BTreeSet;
 
+use controller_api::{ExposureType, GroupKind, JITSI_LABEL, SHARD_LABEL};
 use k8s_openapi::api::core::v1::{Pod, Service};
 use kube::{
     Api, ResourceExt,
@@ -17,7 +18,6 @@ use tokio::sync::MutexGuard;
 
 use super::{context::GroupContext, status};
 use crate::{
-    api::{ExposureType, GroupKind, JITSI_LABEL, SHARD_LABEL},
     apply::{self, LiveObjects, read, write},
     build::{self, BalancerAddress, Component, Object, balanced_port, balancer_name, balancer_port},
     kube_client::pass,

@@ -2,6 +2,8 @@
 
 use std::time::Duration;
 
+use controller_api::{ExposureType, GroupKind, JITSI_LABEL, JitsiShard, SHARD_LABEL};
+use controller_plan::bridges::Rules;
 use k8s_openapi::api::core::v1::{Pod, Service};
 use kube::{
     Api, ResourceExt,
@@ -17,14 +19,11 @@ use super::{
     group::{Group, scaled_to_zero},
 };
 use crate::{
-    api::{ExposureType, GroupKind, JITSI_LABEL, JitsiShard, SHARD_LABEL},
-    apply,
-    apply::{MANAGER, creating, ownership, patching, read, write},
+    apply::{self, MANAGER, creating, ownership, patching, read, write},
     build::{self, BalancerAddress, Component, InstanceSettings},
     checks::scaling::bridge_step,
     kube_client::pass,
     observe::PodView,
-    plan::bridges::Rules,
     reconcile::Error,
     validate::Strategy,
 };

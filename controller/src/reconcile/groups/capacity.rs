@@ -1,15 +1,15 @@
 //! Collects what decides how much of the cluster a shard's groups may use.
 
+use controller_api::{GroupKind, JITSI_LABEL, JitsiShard};
+use controller_plan::capacity::{Allowance, Placements, Shortage};
 use kube::{Api, ResourceExt, core::DeserializeGuard};
 
 use super::context::GroupContext;
 use crate::{
-    api::{GroupKind, JITSI_LABEL, JitsiShard},
     apply::{self, read},
     build::{self, Component},
     kube_client::pass,
     observe::placement::placements,
-    plan::capacity::{Allowance, Placements, Shortage},
     reconcile::nodes::NodeState,
 };
 

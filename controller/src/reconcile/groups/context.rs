@@ -2,16 +2,16 @@
 
 use std::collections::BTreeMap;
 
+use controller_api::{GroupKind, GroupStatus, JitsiShard};
+use controller_plan::scaling::GroupModel;
 use jiff::Timestamp;
 use k8s_openapi::api::core::v1::{Pod, Secret};
 use kube::ResourceExt;
 
 use crate::{
-    api::{GroupKind, GroupStatus, JitsiShard},
     build,
     metrics::ScalingCounts,
     observe::PodView,
-    plan::scaling::GroupModel,
     reconcile::{Context, nodes::NodeState},
     validate::ShardModel,
 };

@@ -2,15 +2,15 @@
 
 use std::collections::BTreeMap;
 
+use controller_api::DRAIN_SINCE;
+use controller_plan::{Note, cordon::node_deadline};
 use kube::{Resource, ResourceExt};
 use serde_json::json;
 
 use super::context::GroupContext;
 use crate::{
-    api::DRAIN_SINCE,
     apply,
     observe::PodView,
-    plan::{Note, cordon::node_deadline},
     reconcile::{disruption, error::Error, nodes::NodeState},
 };
 

@@ -6,6 +6,15 @@ use std::{
     time::Duration,
 };
 
+use controller_api::{GroupKind, GroupStatus};
+use controller_plan::{
+    Note,
+    bridge_group::{BridgeGroup, Outcome},
+    bridges::{self, Bridge, BridgeDrainState, BridgeStatus, MAX_REPORT_AGE, Plan, Rules, State},
+    capacity::Allowance,
+    report::Report,
+    scaling::{GroupModel, Options, Sample, Step, read_state, write_state},
+};
 use futures_util::{StreamExt, stream};
 use jiff::Timestamp;
 use k8s_openapi::api::core::v1::Pod;
@@ -13,19 +22,10 @@ use kube::ResourceExt;
 
 use super::{context::GroupContext, pod_state};
 use crate::{
-    api::{GroupKind, GroupStatus},
     audit,
     build::BalancerAddress,
     kube_client::pass,
     observe::{PodView, placement::exceeds_quota},
-    plan::{
-        Note,
-        bridge_group::{BridgeGroup, Outcome},
-        bridges::{self, Bridge, BridgeDrainState, BridgeStatus, MAX_REPORT_AGE, Plan, Rules, State},
-        capacity::Allowance,
-        report::Report,
-        scaling::{GroupModel, Options, Sample, Step, read_state, write_state},
-    },
 };
 
 /// Minimum interval between polls of one pod, however often changes trigger a reconcile.

@@ -5,18 +5,17 @@
 
 use std::time::Duration;
 
+use controller_api::{GroupKind, MoveEndpoints};
+use controller_plan::{
+    bridges::Rules,
+    scaling::{GroupModel, Step},
+};
+
 use super::{
     context::GroupContext,
     group::{Group, scaled_to_zero},
 };
-use crate::{
-    api::{GroupKind, MoveEndpoints},
-    build::{self, BalancerAddress, Component},
-    plan::{
-        bridges::Rules,
-        scaling::{GroupModel, Step},
-    },
-};
+use crate::build::{self, BalancerAddress, Component};
 
 /// Time allowed for the remaining Jigasi pods to finish their calls after Jigasi is removed from the spec.
 const DISABLED_SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(4 * 3600);

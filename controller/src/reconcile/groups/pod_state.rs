@@ -2,26 +2,22 @@
 
 use std::{collections::BTreeMap, time::Duration};
 
+use controller_api::{
+    ATTEMPT, BALANCER, DRAIN_REASON, DRAIN_REQUESTED, DRAIN_SINCE, FIRST_PORT, PROTECTED_LABEL, PROTECTED_UNTIL,
+    QUIET_SINCE, REPORT, SERVES, SHARED_PORT, SHUTDOWN_SINCE, STATE_LABEL, TEMPLATE_REVISION,
+};
+use controller_plan::{
+    bridges::{Bridge, BridgeDrainState, Obstacle, PodPhase, Port, Ports, State, reason},
+    cordon::{node_deadline, time_to_drain},
+    elapsed,
+    report::Report,
+};
 use jiff::Timestamp;
 use k8s_openapi::api::core::v1::Pod;
 use kube::ResourceExt;
 use serde_json::{Map, Value, json};
 
-use crate::{
-    api::{
-        ATTEMPT, BALANCER, DRAIN_REASON, DRAIN_REQUESTED, DRAIN_SINCE, FIRST_PORT, PROTECTED_LABEL, PROTECTED_UNTIL,
-        QUIET_SINCE, REPORT, SERVES, SHARED_PORT, SHUTDOWN_SINCE, STATE_LABEL, TEMPLATE_REVISION,
-    },
-    build::BalancerAddress,
-    observe::PodView,
-    plan::{
-        bridges::{Bridge, BridgeDrainState, Obstacle, PodPhase, Port, Ports, State, reason},
-        cordon::{node_deadline, time_to_drain},
-        elapsed,
-        report::Report,
-    },
-    reconcile::nodes::NodeState,
-};
+use crate::{build::BalancerAddress, observe::PodView, reconcile::nodes::NodeState};
 
 /// Annotation that tells cluster autoscalers whether they may evict the pod.
 const SAFE_TO_EVICT: &str = "cluster-autoscaler.kubernetes.io/safe-to-evict";

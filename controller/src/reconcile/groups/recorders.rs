@@ -8,6 +8,14 @@ mod act;
 
 use std::collections::BTreeMap;
 
+use controller_api::{GroupKind, GroupStatus};
+use controller_plan::{
+    Note,
+    capacity::Allowance,
+    recorders::{self, Action, REPORT_TIMEOUT, Recorder, RecorderState, Rules, Tally},
+    report::Report,
+    scaling::{self, Basis, Sample},
+};
 use futures_util::{StreamExt, stream};
 use k8s_openapi::api::core::v1::Pod;
 use kube::ResourceExt;
@@ -15,17 +23,9 @@ use kube::ResourceExt;
 pub(super) use self::act::execute;
 use super::context::GroupContext;
 use crate::{
-    api::{GroupKind, GroupStatus},
     audit, build,
     clients::recorder::PORT,
     observe::{PodView, recorder::recorder},
-    plan::{
-        Note,
-        capacity::Allowance,
-        recorders::{self, Action, REPORT_TIMEOUT, Recorder, RecorderState, Rules, Tally},
-        report::Report,
-        scaling::{self, Basis, Sample},
-    },
     validate::RecordersModel,
 };
 

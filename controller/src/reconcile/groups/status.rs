@@ -2,6 +2,8 @@
 
 use std::time::Duration;
 
+use controller_api::{GroupStatus, JitsiShard};
+use controller_plan::elapsed;
 use jiff::Timestamp;
 use kube::{
     Api, Resource, ResourceExt,
@@ -11,12 +13,7 @@ use kube::{
 use serde_json::json;
 
 use super::context::GroupContext;
-use crate::{
-    api::{GroupStatus, JitsiShard},
-    apply,
-    plan::elapsed,
-    reconcile::Error,
-};
+use crate::{apply, reconcile::Error};
 
 /// Field manager of `status.groups`.
 pub(super) const MANAGER: &str = "roompin-controller-fleet";
@@ -64,7 +61,7 @@ pub(super) async fn write(ctx: &GroupContext<'_>, mut groups: Vec<GroupStatus>) 
 fn is_due(
     before: &[GroupStatus],
     groups: &[GroupStatus],
-    written: impl Fn(crate::api::GroupKind) -> Option<Timestamp>,
+    written: impl Fn(controller_api::GroupKind) -> Option<Timestamp>,
     now: Timestamp,
 ) -> bool {
     if before == groups {
@@ -86,8 +83,9 @@ fn is_due(
 
 #[cfg(test)]
 mod tests {
+    use controller_api::GroupKind;
+
     use super::*;
-    use crate::api::GroupKind;
 
     #[test]
     fn stress_is_written_once_a_minute_and_counts_immediately() {

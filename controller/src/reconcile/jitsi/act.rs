@@ -2,6 +2,14 @@
 
 use std::collections::BTreeMap;
 
+use controller_api::{
+    COPY_OF, INITIAL_SIZES, JITSI_LABEL, JitsiShard, JitsiShardSpec, REGION_LABEL, SHARD_LABEL, SHARD_STATE_LABEL,
+    SIGNALLING_REVISION,
+};
+use controller_plan::{
+    Note,
+    shards::{Action, NewShard, Plan},
+};
 use k8s_openapi::api::core::v1::Service;
 use kube::{
     Api, Resource, ResourceExt,
@@ -11,17 +19,9 @@ use serde_json::{Value, json};
 
 use super::reconciler::JitsiReconciler;
 use crate::{
-    api::{
-        COPY_OF, INITIAL_SIZES, JITSI_LABEL, JitsiShard, JitsiShardSpec, REGION_LABEL, SHARD_LABEL, SHARD_STATE_LABEL,
-        SIGNALLING_REVISION,
-    },
     apply::{self, MANAGER, Refusals, drift, ownership, patching, write},
     build,
     kube_client::pass,
-    plan::{
-        Note,
-        shards::{Action, NewShard, Plan},
-    },
 };
 
 type Annotations = Vec<(&'static str, String)>;

@@ -1,5 +1,7 @@
 //! Reports the shards that still have the login of an earlier spec, to the operator and to the proxies.
 
+use controller_api::{JITSI_LABEL, LAST_RESORT, Phase, SHARD_LABEL, SHARD_STATE_LABEL};
+use controller_plan::{count, shards::Observed};
 use k8s_openapi::api::core::v1::Service;
 use kube::{
     Api, ResourceExt,
@@ -9,10 +11,8 @@ use serde_json::json;
 
 use super::reconciler::JitsiReconciler;
 use crate::{
-    api::{JITSI_LABEL, LAST_RESORT, Phase, SHARD_LABEL, SHARD_STATE_LABEL},
     apply::{self, MANAGER, patching, write},
     kube_client::pass,
-    plan::{count, shards::Observed},
     status::{Fact, kinds},
 };
 

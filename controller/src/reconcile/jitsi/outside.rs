@@ -2,12 +2,12 @@
 //!
 //! A bridge that loses its XMPP connection loses its conferences, so a port stays open for as long as its shard exists.
 
+use controller_api::JitsiShard;
 use k8s_openapi::api::core::v1::Service;
 use kube::ResourceExt;
 
 use super::reconciler::JitsiReconciler;
 use crate::{
-    api::JitsiShard,
     build::{self, Component, Object},
     validate::Problem,
 };

@@ -2,18 +2,18 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use controller_api::{JITSI_LABEL, JitsiShard, JitsiShardSpec, SHARD_LABEL};
+use controller_plan::shards::{NewShard, Observed, Plan, Wanted, plan_with_proxy_wait};
 use kube::ResourceExt;
 use serde_json::json;
 
 use super::{act::kept_annotations, reconciler::JitsiReconciler};
 use crate::{
-    api::{JITSI_LABEL, JitsiShard, JitsiShardSpec, SHARD_LABEL},
     apply::{self, drift},
     build,
     components::prosody::login,
     model::Strategy,
     observe::{self, PodView},
-    plan::shards::{NewShard, Observed, Plan, Wanted, plan_with_proxy_wait},
 };
 
 impl JitsiReconciler<'_> {

@@ -1,5 +1,7 @@
 //! The state that one reconcile of a Jitsi resource reads, and the ordinals, regions and specs derived from it.
 
+use controller_api::{JITSI_LABEL, Jitsi, JitsiShard, JitsiShardSpec, SHARD_LABEL};
+use controller_plan::verdict::ProxyViews;
 use k8s_openapi::api::core::v1::Pod;
 use kube::{
     Api, ResourceExt,
@@ -8,19 +10,14 @@ use kube::{
 use serde_json::json;
 
 use crate::{
-    api::{JITSI_LABEL, Jitsi, JitsiShard, JitsiShardSpec, SHARD_LABEL},
-    apply,
-    apply::{LiveObjects, read},
-    build,
-    build::signalling_revision,
+    apply::{self, LiveObjects, read},
+    build::{self, signalling_revision},
     kube_client::pass,
     observe,
-    plan::verdict::ProxyViews,
     reconcile::{Context, Error, retained::is_retained},
     resources::secrets::{jigasi_secret_name, shard_key_name},
     status::Rejection,
-    validate,
-    validate::{JitsiModel, ShardModel},
+    validate::{self, JitsiModel, ShardModel},
 };
 
 /// State of one reconcile of a Jitsi resource.

@@ -1,20 +1,19 @@
 //! Computes the status of a Jitsi resource.
 
+use controller_api::{Counts, JitsiShard, JitsiStatus, Phase, ShardState, ShardSummary};
+use controller_plan::{
+    recording::NOT_WANTED,
+    shards::{Observed, Plan, Shard},
+    verdict::ProxyViews,
+};
 use kube::ResourceExt;
 
 use super::reconciler::JitsiReconciler;
 use crate::{
-    api::{Counts, JitsiShard, JitsiStatus, Phase, ShardState, ShardSummary},
     apply,
     build::{Component, jitsi_selector},
     model::VisitorsModel,
-    observe,
-    observe::rollout::Rollout,
-    plan::{
-        recording::NOT_WANTED,
-        shards::{Observed, Plan, Shard},
-        verdict::ProxyViews,
-    },
+    observe::{self, rollout::Rollout},
     reconcile::recordings,
     status::{ADDITIONAL_PORTS, Fact, Readiness, false_since, find, holds, kinds, warnings},
 };

@@ -4,6 +4,8 @@
 //! nginx does not start if it cannot resolve Etherpad's name. A Service therefore exists before any shard receives its
 //! address, and remains until no shard and no web pod has that address.
 
+use controller_api::JITSI_LABEL;
+use controller_plan::shards::Shard;
 use k8s_openapi::api::{
     apps::v1::Deployment,
     core::v1::{Pod, Service},
@@ -13,12 +15,10 @@ use kube::{ResourceExt, api::ObjectMeta};
 
 use super::reconciler::JitsiReconciler;
 use crate::{
-    api::JITSI_LABEL,
     apply,
     build::Object,
     components::services::{self, SharedService},
     observe,
-    plan::shards::Shard,
 };
 
 impl JitsiReconciler<'_> {

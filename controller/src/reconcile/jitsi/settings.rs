@@ -1,15 +1,15 @@
 //! Copies settings whose change restarts no pod (`paused`, drain and scaling settings) from a Jitsi to all of its
 //! shards. This includes outdated shards, which otherwise keep their old template until they are replaced.
 
+use controller_api::{JitsiShard, JitsiShardSpec};
+use controller_plan::shards::{Action, Plan};
 use kube::{ResourceExt, api::Patch};
 use serde_json::{Map, Value, json};
 
 use super::reconciler::JitsiReconciler;
 use crate::{
-    api::{JitsiShard, JitsiShardSpec},
     apply::{self, MANAGER, Refusals, patching, write},
     build::signalling_revision,
-    plan::shards::{Action, Plan},
     validate,
 };
 

@@ -3,16 +3,16 @@
 
 use std::time::Duration;
 
+use controller_api::{ExposureType, JITSI_LABEL};
+use controller_plan::elapsed;
 use k8s_openapi::api::core::v1::{Secret, Service};
 use kube::{ResourceExt, api::ObjectMeta};
 
 use super::reconciler::JitsiReconciler;
 use crate::{
-    api::{ExposureType, JITSI_LABEL},
     apply::{self, apply, ownership, prune},
     build::{self, Component, JitsiInput, JitsiObjects, JitsiSecrets, Object},
     observe::{self, PodView, ShardPods, placement::lacks_capacity, rollout::is_rolled_out},
-    plan::elapsed,
     reconcile::{
         disruption,
         groups::balancer::{delete_if_unused, ingress_hosts},
@@ -33,7 +33,7 @@ impl JitsiReconciler<'_> {
         let secrets = JitsiSecrets::keep_or_generate(
             secret("mesh-key").as_ref(),
             secret("admin").as_ref(),
-            &mut crate::random::generator(),
+            &mut common::random::generator(),
         )
         .keep_shard_key(shard_key.as_ref())
         .keep_jigasi_password(jigasi_secret.as_ref())

@@ -2,15 +2,13 @@
 
 use std::collections::BTreeSet;
 
+use controller_api::{JitsiShard, JitsiStatus};
 use serde::Serialize;
 
 use super::reconciler::JitsiReconciler;
-use crate::{
-    api::{JitsiShard, JitsiStatus},
-    reconcile::{
-        Error,
-        status::{self, WithCounts},
-    },
+use crate::reconcile::{
+    Error,
+    status::{self, WithCounts},
 };
 
 #[derive(PartialEq, Serialize)]

@@ -1,10 +1,10 @@
 //! Reports the pods of a shard that do not fit into the cluster. Other shards and groups give way by these conditions.
 
+use controller_api::GroupKind;
 use kube::ResourceExt;
 
 use super::reconciler::ShardReconciler;
 use crate::{
-    api::GroupKind,
     build::{self, Component},
     observe::{admission, placement::placements},
     status::{Fact, kinds},

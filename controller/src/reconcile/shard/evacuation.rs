@@ -1,5 +1,9 @@
 //! Asks a proxy to move the rooms of a shard whose drain deadline has passed.
 
+use controller_plan::{
+    Note,
+    drain::{self, DrainInput, Outcome},
+};
 use k8s_openapi::api::core::v1::Secret;
 use kube::{Api, Resource, ResourceExt};
 
@@ -8,10 +12,6 @@ use crate::{
     apply::{Error, command_pod, read},
     kube_client::pass,
     observe::{self, OwnerState, PodView},
-    plan::{
-        Note,
-        drain::{self, DrainInput, Outcome},
-    },
     resources::secrets::{ADMIN_TOKEN_KEY, admin_secret_name},
     status::{Fact, kinds, true_since},
 };

@@ -5,6 +5,7 @@
 //! Role that permits removing finalizers. Finalizers are therefore removed as soon as the namespace is seen to be
 //! terminating, and at the latest when this process shuts down.
 
+use controller_api::{DRAIN_FINALIZER, JitsiShard};
 use futures_util::future::join_all;
 use k8s_openapi::api::core::v1::ConfigMap;
 use kube::{
@@ -15,7 +16,6 @@ use kube::{
 use serde_json::{Value, json};
 
 use crate::{
-    api::{DRAIN_FINALIZER, JitsiShard},
     apply::{self, MANAGER, patching, read, write},
     reconcile::Context,
 };

@@ -1,11 +1,11 @@
 //! Gives a shard its own copies of the login values, once they have been validated.
 
+use controller_api::{COPY_OF, JITSI_LABEL};
 use k8s_openapi::api::core::v1::{PodSpec, Secret};
 use kube::{Api, ResourceExt};
 
 use super::reconciler::ShardReconciler;
 use crate::{
-    api::{COPY_OF, JITSI_LABEL},
     apply::{Error, read},
     build::{
         Object, ShardObjects,

@@ -1,17 +1,17 @@
 //! Builds and writes the objects of a shard.
 
+use controller_api::{GroupKind, SHARD_CREATED, SHARD_LABEL, SHARD_STATE_LABEL, ShardState};
+use controller_plan::shard::Signalling;
 use k8s_openapi::api::apps::v1::DaemonSet;
 use kube::{Api, ResourceExt, api::Patch};
 use serde_json::json;
 
 use super::{cordon::SIGNALLING, reconciler::ShardReconciler, web_scaling};
 use crate::{
-    api::{GroupKind, SHARD_CREATED, SHARD_LABEL, SHARD_STATE_LABEL, ShardState},
     apply::{self, MANAGER, apply, ownership, patching, prune, write},
     build::{self, Component, Secrets, ShardInput, ShardObjects, login, name},
     model::ShardModel,
     observe::{PodView, rollout::blocking_pods},
-    plan::shard::Signalling,
     reconcile::{Error, disruption, groups::balancer::delete_if_unused, retained},
     validate,
 };
@@ -23,7 +23,7 @@ impl ShardReconciler<'_> {
         let copy = self.live.typed("Secret", &build::passwords::name(model));
         let backup = copy.clone().filter(|copy| build::passwords::is_current(copy, model));
         let existing = self.live.typed("Secret", &model.secret).or(backup);
-        let secrets = Secrets::keep_or_generate(existing.as_ref(), &mut crate::random::generator());
+        let secrets = Secrets::keep_or_generate(existing.as_ref(), &mut common::random::generator());
 
         let in_use = self.eviction().is_refused();
         let running = self.live.typed("StatefulSet", &name(&model.name, Component::Prosody));

@@ -2,22 +2,22 @@
 
 use std::collections::BTreeSet;
 
+use controller_api::{Counts, GroupKind, JitsiShard, Phase, SHARD_LABEL, ShardState, ShardStatus};
+use controller_plan::{
+    cordon::Cordoned,
+    drain::{self, Reports},
+    shard::{Bridges, ComponentHealth, JicofoStats},
+};
 use jiff::Timestamp;
 use k8s_openapi::api::core::v1::Pod;
 use kube::{Api, ResourceExt, core::DeserializeGuard};
 
 use super::cordon;
 use crate::{
-    api::{Counts, GroupKind, JitsiShard, Phase, SHARD_LABEL, ShardState, ShardStatus},
     apply::{self, LiveObjects, ownership, read},
     build::Component,
     kube_client::pass,
     observe::{self, OwnerState, ShardPods},
-    plan::{
-        cordon::Cordoned,
-        drain::{self, Reports},
-        shard::{Bridges, ComponentHealth, JicofoStats},
-    },
     reconcile::Context,
     status::{false_since, kinds},
 };

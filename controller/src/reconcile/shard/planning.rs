@@ -2,20 +2,20 @@
 
 use std::time::Duration;
 
+use controller_api::{Phase, ShardState};
+use controller_plan::{
+    cordon::{node_deadline, time_to_drain},
+    drain::{self, DrainInput, DrainState},
+    shard::{self, Change, Signalling, View},
+    shards::Health,
+};
 use jiff::Timestamp;
 use kube::ResourceExt;
 
 use super::{observation, reconciler::ShardReconciler, visitors::VisitorNodes};
 use crate::{
-    api::{Phase, ShardState},
     build::{Component, name, signalling_revision, spec_revision},
     observe::OwnerState,
-    plan::{
-        cordon::{node_deadline, time_to_drain},
-        drain::{self, DrainInput, DrainState},
-        shard::{self, Change, Signalling, View},
-        shards::Health,
-    },
     reconcile::Error,
     status::{Fact, kinds, true_since},
 };

@@ -1,5 +1,7 @@
 //! The state that one reconcile of a shard reads before it plans.
 
+use controller_api::{GroupStatus, JitsiShard, SHARD_LABEL, ShardState, ShardStatus};
+use controller_plan::{cordon::Eviction, elapsed};
 use k8s_openapi::api::core::v1::Secret;
 use kube::{ResourceExt, core::GroupVersionKind};
 
@@ -8,15 +10,10 @@ use super::{
     observation::{self, ShardObservation},
 };
 use crate::{
-    api::{GroupStatus, JitsiShard, SHARD_LABEL, ShardState, ShardStatus},
-    apply,
-    apply::LiveObjects,
-    build,
-    build::{Component, login::LoginValues},
+    apply::{self, LiveObjects},
+    build::{self, Component, login::LoginValues},
     model::Owner,
-    observe,
-    observe::{OwnerState, rollout::is_rolled_out},
-    plan::{cordon::Eviction, elapsed},
+    observe::{self, OwnerState, rollout::is_rolled_out},
     reconcile::{Context, Error, in_force::InForce},
     status::{Rejection, kinds, true_since},
     validate::ShardModel,

@@ -1,20 +1,20 @@
 //! Reports whether a request to record would succeed on a shard, and keeps rooms away from a new shard until it would.
 
+use controller_api::{GroupKind, Jitsi};
+use controller_plan::{
+    capacity::GIVING_WAY,
+    recording::{self, Recording},
+};
 use kube::{Api, ResourceExt, core::DeserializeGuard};
 
 use super::{observation, reconciler::ShardReconciler};
 use crate::{
-    api::{GroupKind, Jitsi},
     apply::{self, read},
     kube_client::pass,
     observe::{
         OwnerState, PodView,
         placement::{exceeds_quota, lacks_capacity},
         recorder::{holds_recording, site_advice},
-    },
-    plan::{
-        capacity::GIVING_WAY,
-        recording::{self, Recording},
     },
     status::{Fact, kinds, true_since},
 };

@@ -2,28 +2,25 @@
 
 use std::collections::BTreeSet;
 
+use controller_api::{Counts, GroupKind, Phase, ShardState, ShardStatus};
+use controller_plan::{
+    Note,
+    cordon::Cordoned,
+    count,
+    drain::{self, Progress},
+    shard::{self, Signalling, View},
+    shards::NODE_UNREACHABLE,
+};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use kube::ResourceExt;
 
 use super::{cordon, observation, planning::ShardPlan, reconciler::ShardReconciler};
 use crate::{
-    api::{Counts, GroupKind, Phase, ShardState, ShardStatus},
     apply::drift,
-    build,
-    build::{Component, signalling_revision},
+    build::{self, Component, signalling_revision},
     components::prosody::login,
     model::Problem,
-    observe,
-    observe::{OwnerState, PodView, rollout::Rollout},
-    plan::{
-        Note,
-        cordon::Cordoned,
-        count, drain,
-        drain::Progress,
-        shard,
-        shard::{Signalling, View},
-        shards::NODE_UNREACHABLE,
-    },
+    observe::{self, OwnerState, PodView, rollout::Rollout},
     reconcile::recordings,
     status::{self, ADDITIONAL_PORTS, Fact, Readiness, find, kinds, new_stall, new_warnings, warnings},
 };

@@ -1,13 +1,13 @@
 //! Determines which steps remain until a shard's spec has been rolled out to all of its objects and pods.
 
+use controller_api::GroupKind;
+use controller_plan::shard::Signalling;
 use k8s_openapi::api::apps::v1::Deployment;
 
 use super::reconciler::ShardReconciler;
 use crate::{
-    api::GroupKind,
     build::{self, Object, ShardObjects},
     observe::rollout::Rollout,
-    plan::shard::Signalling,
     validate::Strategy,
 };
 

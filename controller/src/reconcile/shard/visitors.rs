@@ -1,12 +1,12 @@
 //! Reports the readiness of a shard's visitor nodes, and determines which objects must stay unchanged while a restart
 //! of Prosody is deferred.
 
+use controller_api::{Counts, VISITOR_NODE_LABEL};
 use k8s_openapi::api::apps::v1::StatefulSet;
 use kube::ResourceExt;
 
 use super::reconciler::ShardReconciler;
 use crate::{
-    api::{Counts, VISITOR_NODE_LABEL},
     build::{self, Component, Object},
     status::{Fact, kinds},
 };

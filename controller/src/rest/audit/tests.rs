@@ -1,11 +1,10 @@
 //! Tests that audit responses match jitsi-autoscaler's format.
 #![allow(clippy::unwrap_used, reason = "a test")]
 
+use controller_plan::scaling::{Change, ScaleCause};
+
 use super::*;
-use crate::{
-    audit::tests::{at, launched},
-    plan::scaling::{Change, ScaleCause},
-};
+use crate::audit::tests::{at, launched};
 
 #[test]
 fn group_audit_lists_newest_first() {

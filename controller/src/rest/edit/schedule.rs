@@ -1,5 +1,6 @@
 //! Parsing and validation for `PUT …/scheduled-scaling`.
 
+use controller_api::{GroupSpec, OptionsSpec, PeriodSpec, ScheduleSpec, TimeText, parse_time};
 use jiff::Timestamp;
 use serde_json::{Map, Value};
 
@@ -7,13 +8,10 @@ use super::values::{
     COUNT_RANGE, PERIOD_SECS_RANGE, PERIODS_COUNT_RANGE, SCALING_OPTION_FIELDS, deadline_text, kept,
     remove_empty_fields,
 };
-use crate::{
-    api::{GroupSpec, OptionsSpec, PeriodSpec, ScheduleSpec, TimeText, parse_time},
-    rest::{
-        fields::Fields,
-        group::{KEPT_PERIODS, ScalingGroup},
-        refusal::Refusal,
-    },
+use crate::rest::{
+    fields::Fields,
+    group::{KEPT_PERIODS, ScalingGroup},
+    refusal::Refusal,
 };
 
 /// Maximum number of periods in a schedule, as in the CRD.

@@ -1,9 +1,8 @@
 //! Limits and conversions that the edits of a group and of its schedule share.
 
+use controller_api::{GroupSpec, ScalingSpec};
 use jiff::Timestamp;
 use serde_json::{Map, Value};
-
-use crate::api::{GroupSpec, ScalingSpec};
 
 /// Fields of `scalingOptions` that have an effect. All other fields are only stored, in the group's `kept` field.
 pub(super) const SCALING_OPTION_FIELDS: [&str; 10] = [

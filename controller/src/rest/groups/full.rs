@@ -1,18 +1,16 @@
 //! `PUT /groups/options/full-scaling`: updates the scaling options of all groups of one type, region and environment.
 
 use axum::{Json, extract::State, http::StatusCode, response::IntoResponse};
+use controller_api::{GroupKind, OptionsSpec};
+use controller_plan::scaling::full::{Direction, FullGroup, FullRequest, FullScalingResponse, full_scaling as plan};
 
 use super::extract::Api;
-use crate::{
-    api::{GroupKind, OptionsSpec},
-    plan::scaling::full::{Direction, FullGroup, FullRequest, FullScalingResponse, full_scaling as plan},
-    rest::{
-        backend::Edit,
-        body::Body,
-        fields::Fields,
-        group::ScalingGroup,
-        refusal::{Problem, Refusal},
-    },
+use crate::rest::{
+    backend::Edit,
+    body::Body,
+    fields::Fields,
+    group::ScalingGroup,
+    refusal::{Problem, Refusal},
 };
 
 pub(super) async fn full_scaling(State(backend): Api, body: Body) -> Result<impl IntoResponse, Refusal> {

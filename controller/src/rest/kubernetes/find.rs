@@ -4,12 +4,12 @@
 //! name, the group is named `<namespace>.<shard>-<kind>`. This qualified name is always accepted. It is unambiguous
 //! because shard and namespace names contain no dots.
 
+use controller_api::{GroupKind, GroupSpec, GroupStatus, JitsiShard};
+use controller_plan::scaling::GroupModel;
 use kube::{Api, ResourceExt, api::ListParams, core::DeserializeGuard};
 
 use crate::{
-    api::{GroupKind, GroupSpec, GroupStatus, JitsiShard},
     apply::{read, scoped},
-    plan::scaling::GroupModel,
     rest::{
         Rest,
         group::{Fallbacks, ScalingGroup},

@@ -2,12 +2,12 @@
 
 use std::{collections::BTreeMap, sync::Arc};
 
+use controller_api::GroupKind;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use kube::{Resource, ResourceExt, core::DeserializeGuard};
 
 use super::find;
 use crate::{
-    api::GroupKind,
     metrics::{GroupSample, LoadSample},
     rest::{Rest, instance::Instance},
     status,

@@ -4,6 +4,7 @@ mod sidecar;
 
 use std::{sync::atomic::Ordering::Relaxed, time::Duration};
 
+use controller_api::{GroupSpec, JitsiShard, RECONFIGURE_REQUESTED, SHARD_LABEL};
 use futures_util::future::BoxFuture;
 use jiff::Timestamp;
 use k8s_openapi::api::core::v1::Pod;
@@ -11,9 +12,11 @@ use kube::{Api, ResourceExt, api::ListParams};
 use serde_json::{Value, json};
 use tokio::time::Instant;
 
-use super::{find, find::Found, write};
+use super::{
+    find::{self, Found},
+    write,
+};
 use crate::{
-    api::{GroupSpec, JitsiShard, RECONFIGURE_REQUESTED, SHARD_LABEL},
     apply::{ownership::is_left_over, read, scoped},
     metrics::RestMetrics,
     observe::PodView,

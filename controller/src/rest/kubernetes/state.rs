@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use controller_api::{Jitsi, JitsiShard, SHARD_LABEL};
 use futures_util::{FutureExt, future::select_all};
 use jiff::Timestamp;
 use k8s_openapi::api::core::v1::Pod;
@@ -13,7 +14,6 @@ use kube::{
 use parking_lot::Mutex;
 
 use crate::{
-    api::{Jitsi, JitsiShard, SHARD_LABEL},
     apply::scoped,
     kube_client::watch::cache,
     metrics::Metrics,

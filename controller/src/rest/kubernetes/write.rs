@@ -7,16 +7,16 @@
 
 mod managed_fields;
 
+use controller_api::{GroupSpec, JitsiShard};
 use kube::{
     Api, ResourceExt,
     api::{Patch, PatchParams, ValidationDirective},
 };
 use serde_json::{Value, json};
 
-use super::{find, find::Found};
+use super::find::{self, Found};
 pub use crate::rest::edit::KEPT_LIMIT;
 use crate::{
-    api::{GroupSpec, JitsiShard},
     apply::{self, read},
     rest::{
         MANAGER, Rest,

@@ -1,16 +1,14 @@
 //! Parses sidecar reports and decides which ones need to be stored. No I/O.
 
+use controller_plan::{
+    machines::Membership,
+    report::{Busy, Report},
+};
 use jiff::{SignedDuration, Timestamp};
 use serde_json::Value;
 
 use super::state::{SidecarState, sanitize, sanitize_text};
-use crate::{
-    plan::{
-        machines::Membership,
-        report::{Busy, Report},
-    },
-    rest::refusal::Problem,
-};
+use crate::rest::refusal::Problem;
 
 /// Interval at which an unchanged report is stored again, so that readers can see that the instance is alive.
 pub const REFRESH_INTERVAL: SignedDuration = SignedDuration::from_secs(45);
@@ -331,7 +329,7 @@ mod tests {
         }))
         .unwrap();
         let report = serde_json::to_string(&stats_report.report(None, at(0)).unwrap()).unwrap();
-        assert!(report.len() <= crate::plan::report::REPORT_LIMIT, "{report}");
+        assert!(report.len() <= controller_plan::report::REPORT_LIMIT, "{report}");
         let said = serde_json::to_string(&stats_report.said(&SidecarState::default())).unwrap();
         assert!(said.len() <= 1024, "{said}");
     }

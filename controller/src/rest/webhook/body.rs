@@ -3,13 +3,11 @@
 use std::time::Duration;
 
 use axum::body::{Body, to_bytes};
+use controller_plan::{recorders::outcome::Outcome, report::Report};
 use serde::Deserialize;
 
 use super::Refusal;
-use crate::{
-    clients::recorder::Health,
-    plan::{recorders::outcome::Outcome, report::Report},
-};
+use crate::clients::recorder::Health;
 
 /// Maximum body size in bytes. Jibri sends about 300 bytes, plus health details.
 pub(super) const MAX_BODY_SIZE: usize = 16 * 1024;
@@ -81,8 +79,9 @@ pub(super) async fn read(body: Body) -> Result<Payload, Refusal> {
 
 #[cfg(test)]
 mod tests {
+    use controller_plan::report::Busy;
+
     use super::*;
-    use crate::plan::report::Busy;
 
     #[tokio::test(start_paused = true)]
     async fn only_well_formed_jibri_reports_are_accepted() {

@@ -2,6 +2,7 @@
 
 use std::{net::IpAddr, sync::Arc};
 
+use controller_api::{GroupKind, SHARD_LABEL};
 use k8s_openapi::api::core::v1::Pod;
 use kube::{
     Api, ResourceExt,
@@ -10,12 +11,7 @@ use kube::{
 };
 
 use super::{Refusal, Target, WebhookState};
-use crate::{
-    api::{GroupKind, SHARD_LABEL},
-    apply::read,
-    observe::PodView,
-    validate::Adoption,
-};
+use crate::{apply::read, observe::PodView, validate::Adoption};
 
 /// Owner of a recorder pod.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

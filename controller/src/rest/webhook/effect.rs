@@ -1,6 +1,11 @@
 //! Applies an authenticated report. Any replica may do so. Every write includes the pod's UID, so it cannot affect a
 //! newer pod of the same name.
 
+use controller_plan::{
+    Note,
+    recorders::{self, DeleteReason, mark},
+    report::{Busy, Report},
+};
 use k8s_openapi::api::core::v1::{ObjectReference, Pod};
 use kube::{
     Api, Resource, ResourceExt,
@@ -14,11 +19,6 @@ use crate::{
     observe::{
         PodView,
         recorder::{label, recorder},
-    },
-    plan::{
-        Note,
-        recorders::{self, DeleteReason, mark},
-        report::{Busy, Report},
     },
     rest::{MANAGER, audit::Entry, kubernetes::audit},
 };

@@ -2,6 +2,8 @@
 //! report and keeps Jibri busy, so a lost report loses no data. The controller publishes a warning event and marks the
 //! pod as waiting, so that other recorders take the new recordings.
 
+use controller_api::RECORDING_WAITS;
+use controller_plan::{Note, recorders::mark, report::Busy};
 use k8s_openapi::api::core::v1::Pod;
 use kube::{Api, ResourceExt, api::Patch};
 
@@ -11,9 +13,7 @@ use super::{
     effect::{publish_event, write_outcome},
 };
 use crate::{
-    api::RECORDING_WAITS,
     apply::{patching, read},
-    plan::{Note, recorders::mark, report::Busy},
     rest::MANAGER,
 };
 

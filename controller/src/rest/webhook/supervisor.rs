@@ -1,16 +1,16 @@
 //! Stores the reports of a recorder's supervisor script as annotations on the recorder's pod, where the leading
 //! controller replica reads them.
 
+use controller_api::{BUCKET_ERROR, RECORDING_OUTCOME, SITE_ERROR};
+use controller_plan::recorders::outcome::{Outcome, SessionResult};
 use k8s_openapi::api::core::v1::Pod;
 use kube::{Api, ResourceExt, api::Patch};
 use serde_json::json;
 
 use super::{Refusal, effect::write_outcome, state::WebhookState};
 use crate::{
-    api::{BUCKET_ERROR, RECORDING_OUTCOME, SITE_ERROR},
     apply::{MANAGER, patching, read},
     observe::recorder::site_advice,
-    plan::recorders::outcome::{Outcome, SessionResult},
 };
 
 /// Maximum length of the cause that a recorder reports with the outcome of a recording. Longer text is truncated.

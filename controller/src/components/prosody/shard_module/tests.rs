@@ -2,13 +2,11 @@
 
 use std::{collections::BTreeSet, fs};
 
+use controller_api::Jitsi;
 use serde_json::{Value, json};
 
 use super::{FILES, MODULES, VOLUME};
-use crate::{
-    api::Jitsi,
-    build::{Object, tests::*},
-};
+use crate::build::{Object, tests::*};
 
 fn jitsi(mut spec: Value) -> Jitsi {
     spec["domain"] = json!("m.org");

@@ -1,7 +1,8 @@
 //! Tests of the routes under `/groups`.
 
+use controller_plan::machines::{List, Listed, Power};
+
 use super::*;
-use crate::plan::machines::{List, Listed, Power};
 
 #[tokio::test]
 async fn put_creates_a_group_and_delete_removes_it_once_it_is_empty() {

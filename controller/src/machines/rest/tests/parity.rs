@@ -3,15 +3,14 @@
 //! Each case has the history of one instance (`given`), the values that differ from the `base` report, and the fields
 //! that were `absent`. The fields of the group and of its instance are merged into one object.
 
+use controller_api::{PROTECTED_UNTIL, RECONFIGURE_REQUESTED, REPORT, SHUTDOWN_REQUESTED};
+use controller_plan::machines::{List, Listed, Power};
+
 use super::*;
-use crate::{
-    api::{PROTECTED_UNTIL, RECONFIGURE_REQUESTED, REPORT, SHUTDOWN_REQUESTED},
-    plan::machines::{List, Listed, Power},
-    rest::{
-        instance::{Instance, SIDECAR, SidecarState},
-        report::group_report,
-        sidecar::report::StatsReport,
-    },
+use crate::rest::{
+    instance::{Instance, SIDECAR, SidecarState},
+    report::group_report,
+    sidecar::report::StatsReport,
 };
 
 const LATER: &str = "2027-01-15T09:00:00Z";

@@ -3,6 +3,11 @@
 
 use std::collections::BTreeMap;
 
+use controller_plan::{
+    Note,
+    recorders::{Action, DeleteReason, Recorder, crashed_event, deletion_event, isolated_event, mark},
+    report::Busy,
+};
 use futures_util::{StreamExt, stream};
 use k8s_openapi::api::core::v1::Pod;
 use kube::{
@@ -18,11 +23,6 @@ use crate::{
     clients::recorder::PORT,
     components::jibri::disk,
     observe::{PodView, recorder::label},
-    plan::{
-        Note,
-        recorders::{Action, DeleteReason, Recorder, crashed_event, deletion_event, isolated_event, mark},
-        report::Busy,
-    },
     reconcile::{
         Error,
         groups::{context::GroupContext, status::MANAGER},

@@ -6,16 +6,16 @@
 
 use std::{net::IpAddr, sync::Arc};
 
+use controller_api::{RECONFIGURE_REQUESTED, REPORT, SHUTDOWN_REQUESTED};
+use controller_plan::report::Report;
 use k8s_openapi::api::core::v1::Pod;
 use kube::{Api, ResourceExt, api::Patch};
 use serde_json::{Value, json};
 
 use crate::{
-    api::{RECONFIGURE_REQUESTED, REPORT, SHUTDOWN_REQUESTED},
     apply::{self, read},
     metrics::SidecarOutcome,
     observe::PodView,
-    plan::report::Report,
     rest::{
         MANAGER, Rest,
         audit::Entry,
@@ -202,8 +202,9 @@ async fn clear_reconfigure_request(rest: &Rest, pod: &Pod, requested: &str) -> R
 
 #[cfg(test)]
 mod tests {
+    use controller_api::SHUTDOWN_SINCE;
+
     use super::*;
-    use crate::api::SHUTDOWN_SINCE;
 
     /// A busy instance must not get the shutdown command, because the sidecar's scripts would kill it after a single
     /// failed statistics request.

@@ -1,8 +1,7 @@
 //! Extracts the fields that one field manager owns from an object's `managedFields`. No I/O.
 
+use controller_api::{GroupSpec, JitsiShard};
 use serde_json::{Map, Value};
-
-use crate::api::{GroupSpec, JitsiShard};
 
 /// Returns the entries of `spec.groups` that `manager` has applied.
 pub(super) fn groups(shard: &JitsiShard, manager: &str) -> Vec<GroupSpec> {
@@ -102,7 +101,7 @@ mod tests {
         .unwrap();
         let own = groups(&shard, "roompin-rest");
         assert_eq!(own.len(), 2);
-        let jvb = own.iter().find(|group| group.kind == crate::api::GroupKind::Jvb).unwrap();
+        let jvb = own.iter().find(|group| group.kind == controller_api::GroupKind::Jvb).unwrap();
         assert_eq!((jvb.min_desired, jvb.max_desired), (Some(1), None));
         let scaling = jvb.scaling.as_ref().unwrap();
         assert_eq!((scaling.scale_up_quantity, scaling.scale_down_quantity), (Some(2), None));
@@ -121,7 +120,7 @@ mod tests {
             }
         }
         let own = groups(&partly_owned, "roompin-rest");
-        let jvb = own.iter().find(|group| group.kind == crate::api::GroupKind::Jvb).unwrap();
+        let jvb = own.iter().find(|group| group.kind == controller_api::GroupKind::Jvb).unwrap();
         assert_eq!((jvb.min_desired, &jvb.desired), (Some(1), &None));
     }
 }
