@@ -8,6 +8,7 @@
 use std::{convert::Infallible, sync::Arc};
 
 use controller_api::REPORT;
+use controller_objects::validate::Adoption;
 use controller_plan::{
     Note, elapsed,
     recorders::{self, DeleteReason, REPORT_TIMEOUT, Recorder, RecorderState},
@@ -25,7 +26,6 @@ use crate::{
     apply::{self, read, scoped, write},
     observe::{PodView, recorder::recorder},
     reconcile::Context,
-    validate::Adoption,
 };
 
 /// jibri-pod-controller's field manager.

@@ -5,7 +5,6 @@
 //! (its checksum is stored in an annotation). As a result, a repeated reconcile writes nothing, manual changes to our
 //! fields are reverted, and fields of other managers are preserved. [`drift`] has the exceptions.
 
-mod contains;
 pub(crate) mod drift;
 mod error;
 mod live;
@@ -15,6 +14,8 @@ mod refusals;
 use std::time::Duration;
 
 pub use controller_api::MANAGER;
+use controller_objects::build::{self, Object};
+pub use controller_objects::{contains::contains, kinds::owned_kinds};
 use k8s_openapi::api::core::v1::Pod;
 use kube::{
     Api, Client, Resource, ResourceExt,
@@ -23,12 +24,8 @@ use kube::{
 };
 use serde_json::{Value, json};
 
-pub use self::{contains::contains, error::Error, live::LiveObjects, refusals::Refusals};
-use crate::{
-    build::{self, Object},
-    kube_client::pass,
-    lease::Leadership,
-};
+pub use self::{error::Error, live::LiveObjects, refusals::Refusals};
+use crate::{kube_client::pass, lease::Leadership};
 
 /// Field manager for status updates.
 pub const STATUS_MANAGER: &str = "roompin-controller-status";
@@ -120,44 +117,6 @@ async fn send<T>(
         Ok(result) => result.map_err(|source| Error::Api { what: what.to_owned(), source: Box::new(source) }),
         Err(source) => Err(Error::Refused { what: what.to_owned(), source }),
     }
-}
-
-/// Returns the kinds that a `JitsiShard` or `Jitsi` can own, including the optional kinds that this cluster supports.
-#[must_use]
-pub fn owned_kinds(kinds: build::Kinds) -> Vec<GroupVersionKind> {
-    let mut all: Vec<_> = [
-        ("", "ConfigMap"),
-        ("", "Secret"),
-        ("", "Service"),
-        ("", "ServiceAccount"),
-        ("apps", "DaemonSet"),
-        ("apps", "Deployment"),
-        ("apps", "StatefulSet"),
-        ("networking.k8s.io", "Ingress"),
-        ("networking.k8s.io", "NetworkPolicy"),
-        ("policy", "PodDisruptionBudget"),
-        ("rbac.authorization.k8s.io", "Role"),
-        ("rbac.authorization.k8s.io", "RoleBinding"),
-    ]
-    .iter()
-    .map(|(group, kind)| GroupVersionKind::gvk(group, "v1", kind))
-    .collect();
-
-    if kinds.pod_monitor {
-        all.push(GroupVersionKind::gvk("monitoring.coreos.com", "v1", "PodMonitor"));
-    }
-    if kinds.http_route {
-        all.push(GroupVersionKind::gvk("gateway.networking.k8s.io", "v1", "HTTPRoute"));
-    }
-    all
-}
-
-/// Like [`owned_kinds`], without the kinds that only a `Jitsi` owns. Leaving them out saves one list request per kind
-/// in each reconcile that reads from the API server.
-pub(crate) fn shard_kinds(kinds: build::Kinds) -> Vec<GroupVersionKind> {
-    let mut all = owned_kinds(kinds);
-    all.retain(|gvk| !matches!(&*gvk.kind, "HTTPRoute" | "Ingress" | "Role" | "RoleBinding" | "ServiceAccount"));
-    all
 }
 
 /// Returns the document to apply for an object, with its checksum added as an annotation.

@@ -7,6 +7,7 @@
 use std::collections::BTreeMap;
 
 use controller_api::{GroupKind, JitsiShard, SHARD_LABEL};
+use controller_objects::{model::Owner, resources::labels::with_defaults};
 use controller_plan::scaling::{Change, ScaleCause};
 use jiff::{SignedDuration, Timestamp};
 use k8s_openapi::{api::core::v1::ConfigMap, apimachinery::pkg::apis::meta::v1::ObjectMeta};
@@ -18,8 +19,6 @@ use crate::{
     apply::{self, read},
     lease::Leadership,
     metrics::{Metrics, ScalingCounts},
-    model::Owner,
-    resources::labels::with_defaults,
 };
 
 /// Maximum number of items per group.

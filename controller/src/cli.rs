@@ -14,13 +14,11 @@ use std::{
 };
 
 use clap::{Args, Parser, Subcommand, ValueEnum};
+use controller_objects::jwt::Rules;
 
 pub(crate) use self::machines::Machines;
 pub use self::recorders::Recorders;
-use crate::{
-    jwt::Rules,
-    rest::auth::{self, Guard, Keys},
-};
+use crate::rest::auth::{self, Guard, Keys};
 
 /// `EX_USAGE` of sysexits.h: the command line is invalid, so a restart will not help.
 pub const EXIT_USAGE: u8 = 64;

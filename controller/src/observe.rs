@@ -13,6 +13,10 @@ mod shard_pods;
 use std::collections::{BTreeMap, BTreeSet};
 
 use controller_api::{Counts, JITSI_LABEL, Jitsi, JitsiShard, SHARD_STATE_LABEL, SIGNALLING_REVISION, ShardState};
+use controller_objects::{
+    build::{Component, Kinds, name},
+    validate::{Dependency, DependencyKind, Existing},
+};
 use controller_plan::{
     drain::ProxyReport,
     shard::{ComponentHealth, JicofoStats},
@@ -36,10 +40,8 @@ pub use self::shard_pods::ShardPods;
 pub(crate) use self::{outside::outside_status, pod_view::PodView};
 use crate::{
     apply::{Error, LiveObjects, read},
-    build::{Component, Kinds, name},
     clients::PodClient,
     kube_client::pass,
-    validate::{Dependency, DependencyKind, Existing},
 };
 
 /// State of the Jitsi resource that owns a shard.

@@ -11,6 +11,7 @@ mod watches;
 use std::{net::SocketAddr, pin::pin, sync::Arc, time::Duration};
 
 use anyhow::Context as _;
+use controller_objects::{validate::Defaults, webhook::Webhook};
 use jiff::Timestamp;
 use kube::{Client, Config};
 use tokio::{
@@ -28,12 +29,8 @@ use crate::{
     lease::{Elector, KubeLease, Leadership, Timing, kube_api},
     metrics::Metrics,
     page::Source,
-    reconcile,
-    reconcile::{Context, LeaderCache},
-    rest,
-    rest::Rest,
-    validate::Defaults,
-    webhook::Webhook,
+    reconcile::{self, Context, LeaderCache},
+    rest::{self, Rest},
 };
 
 /// Options of the `run` command.

@@ -5,6 +5,7 @@ mod repeats;
 use std::process::ExitCode;
 
 use anyhow::Context;
+use controller_objects::validate::Defaults;
 use controller_plan::machines::Reason;
 use futures_util::future::BoxFuture;
 use kube::Config;
@@ -18,7 +19,6 @@ use crate::{
     machines::{self, Groups, metrics::MachineMetrics},
     rest::{Settings, auth::Guard},
     server::{self, Options, SHUTDOWN_TIMEOUT},
-    validate::Defaults,
 };
 
 /// Stack size of the runtime's threads. Reconciliation keeps whole resources on the stack, and a debug build needs

@@ -3,12 +3,12 @@
 mod readiness;
 
 pub use controller_api::condition_types as kinds;
+use controller_objects::validate::Problem;
 use controller_plan::{Note, recording::ALL_BUSY};
 use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
 
 pub(crate) use self::readiness::{Readiness, Rejection, new_stall};
-use crate::validate::Problem;
 
 /// Reason of the condition `BridgesAvailable` if a bridge has a host port other than `jvb.ports.udp`.
 pub(crate) const ADDITIONAL_PORTS: &str = "AdditionalPorts";

@@ -7,6 +7,8 @@
 #![allow(clippy::unwrap_used, reason = "test support fails by panicking")]
 
 pub mod fuzz;
+#[cfg(feature = "tls")]
+pub mod jwt;
 #[cfg(feature = "kubernetes")]
 mod kubernetes;
 pub mod reference;

@@ -4,6 +4,10 @@
 //! the API server's response, and records the changes in an annotation, so that a later leader does not revert them.
 //! Applying the original pod template again would restart the pods whenever a webhook is unavailable or has changed.
 
+use controller_objects::{
+    build::checksum,
+    model::{Component, Problem},
+};
 use kube::{
     Api, Resource, ResourceExt,
     api::{DynamicObject, Patch},
@@ -12,11 +16,7 @@ use serde::{Serialize, de::DeserializeOwned};
 use serde_json::{Value, json};
 
 use super::{CHECKSUM, Error, LiveObjects, MANAGER, contains, ownership::COMPONENT, patching, read, write};
-use crate::{
-    build::checksum,
-    lease::Leadership,
-    model::{Component, Problem},
-};
+use crate::lease::Leadership;
 
 /// Annotation with a fingerprint of each part of the object that admission has changed. The two parts are the pod
 /// template and the rest of the object.

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use controller_objects::{model::Owner, resources::object::Object};
 use futures_util::{StreamExt, TryStreamExt, stream};
 use kube::{
     Api, Client, ResourceExt,
@@ -10,7 +11,7 @@ use kube::{
 };
 
 use super::{Error, MANAGER, ownership, read};
-use crate::{kube_client::pass, model::Owner, resources::object::Object};
+use crate::kube_client::pass;
 
 /// Maximum number of concurrent list requests in one reconcile.
 const MAX_CONCURRENT_LISTS: usize = 6;

@@ -4,6 +4,7 @@
 //! or if it has our labels and no controlling owner, as after a restore from a backup.
 
 use controller_api::{GROUP, GroupKind, JITSI_LABEL, SHARD_LABEL};
+use controller_objects::{model::Owner, resources::object::Object};
 use k8s_openapi::{
     api::core::v1::Pod,
     apimachinery::pkg::apis::meta::v1::{ObjectMeta, OwnerReference},
@@ -15,7 +16,7 @@ use kube::{
 use serde_json::{Value, json};
 
 use super::{Error, LiveObjects, MANAGER, patching, read, resource_of, write};
-use crate::{kube_client::pass, lease::Leadership, model::Owner, resources::object::Object};
+use crate::{kube_client::pass, lease::Leadership};
 
 /// Annotation on an object that the controller generated, and that a spec now refers to by name. Such an object has no
 /// owner and is never deleted.

@@ -3,14 +3,13 @@
 
 use controller_api::{Jitsi, JitsiSpec};
 use controller_import::{Accepted, Access};
-use serde_json::{Value, json};
-
-use crate::{
+use controller_objects::{
     checks::variables::{UNKNOWN, may_be_true},
     components::prosody::login::{Environment, TOKEN_METHODS},
     model::{JitsiModel, ShardModel},
     validate::{self, Defaults, Problem},
 };
+use serde_json::{Value, json};
 
 /// Validates a Jitsi. Returns its warnings, who can join and the ports that it needs, or else its errors. The Secrets
 /// and ConfigMaps that it refers to are not checked.

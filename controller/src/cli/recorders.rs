@@ -3,13 +3,12 @@
 use std::{collections::BTreeMap, path::PathBuf, time::Duration};
 
 use clap::Args;
-use k8s_openapi::apimachinery::pkg::apis::meta::v1::{LabelSelector, LabelSelectorRequirement};
-use kube::core::Selector;
-
-use crate::{
+use controller_objects::{
     jwt,
     validate::{Adoption, TokenRules},
 };
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::{LabelSelector, LabelSelectorRequirement};
+use kube::core::Selector;
 
 /// Flags for recorder webhooks, and for adopting recorders from existing Deployments.
 #[derive(Args, Clone, Debug, Default)]

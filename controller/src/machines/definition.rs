@@ -3,22 +3,20 @@
 mod file;
 
 use controller_api::{GroupKind, GroupSpec, GroupStatus};
+use controller_objects::checks::{
+    problems::Problems,
+    scaling::{self, GroupSettings},
+};
 use controller_plan::scaling::GroupModel;
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
 pub(crate) use self::file::parse_file;
-use crate::{
-    checks::{
-        problems::Problems,
-        scaling::{self, GroupSettings},
-    },
-    rest::{
-        edit,
-        group::{Fallbacks, ScalingGroup},
-        refusal::{Problem, Refusal},
-    },
+use crate::rest::{
+    edit,
+    group::{Fallbacks, ScalingGroup},
+    refusal::{Problem, Refusal},
 };
 
 /// Maximum length of a group's name, in bytes.

@@ -3,6 +3,7 @@
 //! A Jitsi writes the registry and the tag into the spec of each shard, so that a controller with other defaults does not
 //! change them. Earlier releases did not, so the images of their shards are read from the workloads.
 
+use controller_objects::build::{Component, name};
 use k8s_openapi::api::apps::v1::{Deployment, StatefulSet};
 use kube::{
     Api, Client,
@@ -12,7 +13,6 @@ use serde_json::{Value, json};
 
 use crate::{
     apply::{Error, read},
-    build::{Component, name},
     kube_client::pass,
 };
 

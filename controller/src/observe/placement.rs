@@ -1,10 +1,10 @@
 //! Finds out which of a shard's pods have a node, and which lack capacity. No I/O.
 
+use controller_objects::build::Component;
 use controller_plan::capacity::{Placement, Placements};
 use k8s_openapi::api::core::v1::Pod;
 
 use super::PodView;
-use crate::build::Component;
 
 /// Returns whether a message of the API server says that a quota is used up.
 pub(crate) fn exceeds_quota(message: &str) -> bool {

@@ -3,12 +3,11 @@
 use std::{net::IpAddr, str::FromStr};
 
 use controller_api::REPORT;
+use controller_objects::resources::pod::main_container;
 use controller_plan::report::{REPORT_LIMIT, Report};
 use jiff::Timestamp;
 use k8s_openapi::api::core::v1::{ContainerState, ContainerStatus, Pod, PodCondition};
 use kube::ResourceExt;
-
-use crate::resources::pod::main_container;
 
 /// Read-only view of a pod, shared by the reconcilers and the REST API so that they interpret a pod in the same way.
 #[derive(Clone, Copy)]
@@ -232,6 +231,9 @@ mod tests {
             ]},
         }))
         .unwrap();
-        assert_eq!((crate::build::balanced_port(&pod), PodView(&pod).phase()), (Some(10_003), "Succeeded"));
+        assert_eq!(
+            (controller_objects::build::balanced_port(&pod), PodView(&pod).phase()),
+            (Some(10_003), "Succeeded")
+        );
     }
 }

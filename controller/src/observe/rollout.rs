@@ -3,13 +3,14 @@
 use std::time::Duration;
 
 use controller_api::{DRAIN_REQUESTED, GroupKind, TEMPLATE_REVISION};
+use controller_objects::build::Object;
 use controller_plan::{count, elapsed};
 use jiff::Timestamp;
 use k8s_openapi::api::core::v1::Pod;
 use kube::{ResourceExt, api::DynamicObject};
 
 use super::{PodView, admission, recorder::holds_recording, shard_pods::trouble};
-use crate::{apply::LiveObjects, build::Object};
+use crate::apply::LiveObjects;
 
 /// Time for which a pod may fail to pull its image or to start before the rollout counts as blocked.
 const FAILURE_TIMEOUT: Duration = Duration::from_secs(60);

@@ -4,6 +4,7 @@
 use std::{collections::BTreeMap, time::Duration};
 
 use controller_api::GroupKind;
+use controller_objects::build::Kinds;
 use controller_plan::{
     Note, elapsed,
     report::Report,
@@ -13,7 +14,6 @@ use jiff::Timestamp;
 use parking_lot::{Mutex, MutexGuard};
 
 use super::{jicofo_poller::JicofoPoller, nodes::Nodes, refusal::Refusals, refused_shards::RefusedShards};
-use crate::build::Kinds;
 
 /// The leader's in-memory state. Groups are indexed by shard UID and kind.
 #[derive(Debug, Default)]

@@ -6,14 +6,14 @@ use std::{
     time::Duration,
 };
 
+use controller_objects::{build::Kinds, validate::Defaults};
 use jiff::Timestamp;
 use kube::{Client, runtime::controller::Action};
 use tokio::time::Instant;
 
 use super::{Error, LeaderCache, retry_after};
 use crate::{
-    apply, build::Kinds, clients::PodClient, events::Events, kube_client::pass, lease::Leadership, metrics::Metrics,
-    observe, validate::Defaults,
+    apply, clients::PodClient, events::Events, kube_client::pass, lease::Leadership, metrics::Metrics, observe,
 };
 
 /// Maximum number of resources whose consecutive failures are tracked.

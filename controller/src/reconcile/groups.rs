@@ -21,6 +21,10 @@ mod status;
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use controller_api::{DRAIN_FINALIZER, GroupKind, GroupStatus, INITIAL_SIZES, JitsiShard, SHARD_LABEL};
+use controller_objects::{
+    build,
+    model::{Owner, ShardModel},
+};
 use k8s_openapi::api::core::v1::{ConfigMap, Pod, Secret};
 use kube::{Api, Resource, ResourceExt, api::ObjectMeta, core::DeserializeGuard, runtime::controller::Action};
 
@@ -34,10 +38,8 @@ use super::{
 };
 use crate::{
     apply::{ownership, read},
-    build,
     kube_client::pass,
     metrics::Observation,
-    model::{Owner, ShardModel},
     observe::{
         self, PodView,
         recorder::{bucket_advice, is_stranded, is_waiting},

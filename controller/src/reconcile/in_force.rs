@@ -3,6 +3,12 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use controller_api::{Jitsi, JitsiShard, ShardTemplate};
+use controller_objects::{
+    build::{self, templates},
+    model::{JitsiModel, Owner, Problem, ShardModel},
+    resources::references::Reference,
+    validate::{self, Defaults, Existing, Invalid},
+};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use kube::{
     Api, Resource, ResourceExt,
@@ -15,13 +21,9 @@ use serde_json::{Value, json};
 use super::{Context, Error, malformed, stored_state::StoredState};
 use crate::{
     apply::{self, ownership},
-    build::{self, templates},
     kube_client::pass,
-    model::{JitsiModel, Owner, Problem, ShardModel},
     observe,
-    resources::references::Reference,
     status::Rejection,
-    validate::{self, Defaults, Existing, Invalid},
 };
 
 /// Spec fields whose current values apply even while the rest of the spec is invalid. This is safe because the API

@@ -17,6 +17,7 @@ mod version;
 use std::{sync::Arc, time::Duration};
 
 use controller_api::Jitsi;
+use controller_objects::build::JitsiObjects;
 use controller_plan::{
     Note,
     demand::Outcome,
@@ -35,7 +36,6 @@ use super::{
 };
 use crate::{
     apply::{self, Refusals},
-    build::JitsiObjects,
     status::{new_stall, new_warnings},
 };
 

@@ -3,6 +3,7 @@
 //! A Jitsi does both for all of its recorders, because a recording can outlive the spec and the service of its shard.
 
 use controller_api::{BUCKET, GroupKind};
+use controller_objects::{build, model::ShardModel, resources::references::BUCKET_KEYS_VOLUME};
 use controller_plan::count;
 use k8s_openapi::api::core::v1::Pod;
 use kube::{Api, ResourceExt, api::Patch};
@@ -11,13 +12,10 @@ use serde_json::json;
 use super::Context;
 use crate::{
     apply::{self, MANAGER, patching, write},
-    build,
-    model::ShardModel,
     observe::{
         PodView,
         recorder::{bucket_advice, is_stranded, is_waiting},
     },
-    resources::references::BUCKET_KEYS_VOLUME,
     status::{Fact, kinds},
 };
 

@@ -7,6 +7,10 @@
 use std::collections::BTreeSet;
 
 use controller_api::{JitsiShard, Phase, SHARD_LABEL, ShardStatus};
+use controller_objects::{
+    build::{self, Kinds, Object},
+    kinds::shard_kinds,
+};
 use controller_plan::count;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use kube::ResourceExt;
@@ -14,7 +18,6 @@ use kube::ResourceExt;
 use super::{Context, status};
 use crate::{
     apply::{self, LiveObjects},
-    build::{self, Kinds, Object},
     observe::{self, PodView, recorder::holds_recording},
     status::{Fact, conditions, find, kinds},
 };
@@ -83,7 +86,7 @@ pub(super) async fn retain(
         status::put::<JitsiShard>(context, &meta, &new).await?;
     }
 
-    let live = LiveObjects::list(client, &namespace, &apply::shard_kinds(Kinds::default()), &selector).await?;
+    let live = LiveObjects::list(client, &namespace, &shard_kinds(Kinds::default()), &selector).await?;
     apply::prune(client, leadership, &live, &uid, &objects(&live).iter().collect::<Vec<_>>()).await?;
     for pod in pods.iter().filter(|pod| !is_needed(*pod) && !PodView(pod).is_deleting()) {
         apply::delete_pod(client, leadership, pod).await?;

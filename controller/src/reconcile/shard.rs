@@ -27,6 +27,7 @@ mod web_scaling;
 use std::{sync::Arc, time::Duration};
 
 use controller_api::{JitsiShard, Phase, ShardStatus};
+use controller_objects::build::ShardObjects;
 use controller_plan::{
     Note,
     drain::{self, Progress},
@@ -44,7 +45,6 @@ use super::{
 };
 use crate::{
     apply::{self, ownership},
-    build::ShardObjects,
     kube_client::pass,
     observe::{self, OwnerState, rollout::Rollout},
 };

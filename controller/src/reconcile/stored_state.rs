@@ -6,6 +6,12 @@
 
 use std::collections::BTreeMap;
 
+use controller_objects::{
+    build::checksum,
+    model::Owner,
+    resources::{labels, references::Reference, secrets::opaque},
+    validate::DependencyKind,
+};
 use k8s_openapi::{
     api::core::v1::{ConfigMap, Secret},
     apimachinery::pkg::apis::meta::v1::ObjectMeta,
@@ -17,12 +23,8 @@ use serde_json::{Value, json};
 use super::Context;
 use crate::{
     apply::{self, Error, LiveObjects, ownership},
-    build::checksum,
     kube_client::pass,
-    model::Owner,
     observe,
-    resources::{labels, references::Reference, secrets::opaque},
-    validate::DependencyKind,
 };
 
 const KEY: &str = "state.json";

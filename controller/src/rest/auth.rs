@@ -13,10 +13,10 @@ use axum::{
     extract::{ConnectInfo, FromRequestParts},
     http::request::Parts,
 };
+use controller_objects::jwt::{Claims, Rules};
 
 pub use self::keys::{Fetch, KeyError, KeyServer, http as key_server};
 pub(crate) use self::sidecars::{SidecarAccess, SidecarArgs};
-use crate::jwt::{Claims, Rules};
 
 /// Source of the public keys.
 pub enum Keys {

@@ -8,13 +8,13 @@ use axum::{
     middleware::Next,
     response::{IntoResponse, Response},
 };
+use controller_objects::jwt::{Claims, Rules, Token};
 
 use super::{
     auth::{self, Guard, KeyError, Keys, Scope},
     backend::Backend,
     refusal::Refusal,
 };
-use crate::jwt::{Claims, Rules, Token};
 
 /// Reason for rejecting a request: a metric label, and the response.
 type Rejection = (&'static str, Refusal);
@@ -58,7 +58,7 @@ async fn claims(
         return Err(unauthorized("missing", "missing Bearer token".to_owned()));
     }
 
-    let refuse = |error: crate::jwt::Error| unauthorized(metric_label(&error), error.to_string());
+    let refuse = |error: controller_objects::jwt::Error| unauthorized(metric_label(&error), error.to_string());
     let token = Token::parse(token).map_err(refuse)?;
     let kid = token.kid().map_err(refuse)?;
     let now = backend.now();
@@ -74,7 +74,7 @@ async fn claims(
 
     let (claims, is_sidecar) = match token.verify(&sidecar_keys, &rules, now) {
         Ok(claims) => (claims, true),
-        Err(crate::jwt::Error::Signature) => {
+        Err(controller_objects::jwt::Error::Signature) => {
             let found = match keys {
                 Keys::None => return Err(unauthorized("no_keys", "no public key is configured".to_owned())),
                 Keys::File(file) => file.get(now),
@@ -99,8 +99,8 @@ async fn claims(
     Ok(claims)
 }
 
-fn metric_label(error: &crate::jwt::Error) -> &'static str {
-    use crate::jwt::Error;
+fn metric_label(error: &controller_objects::jwt::Error) -> &'static str {
+    use controller_objects::jwt::Error;
     match error {
         Error::Malformed => "malformed",
         Error::Algorithm => "algorithm",

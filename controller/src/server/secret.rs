@@ -3,6 +3,7 @@
 
 use std::time::Duration;
 
+use controller_objects::webhook::Webhook;
 use k8s_openapi::{ByteString, api::core::v1::Secret};
 use kube::{
     Api, Client,
@@ -12,7 +13,7 @@ use rand::RngExt;
 use tokio::{sync::oneshot, task::JoinHandle};
 
 use super::supervisor::Supervisor;
-use crate::{apply::read, webhook::Webhook};
+use crate::apply::read;
 
 /// Name of the Secret's data entry.
 const KEY: &str = "key";

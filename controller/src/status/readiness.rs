@@ -2,12 +2,12 @@
 
 use std::time::Duration;
 
+use controller_objects::validate::Invalid;
 use controller_plan::{Note, elapsed};
 use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 
 use super::{Fact, find, kinds};
-use crate::validate::Invalid;
 
 /// Time after the start of a rollout before it can count as stalled. During this time, a failing pod may still belong
 /// to the previous generation of the spec.

@@ -9,7 +9,7 @@ use crate::support::{
     wire::{fields, post, upgrade},
 };
 
-const TEMPLATE: &str = include_str!("../../../controller/src/components/visitors/visitors.conf");
+const TEMPLATE: &str = include_str!("../../../controller/objects/src/components/visitors/visitors.conf");
 
 /// Starts a stand-in for Prosody that reports its name, the request line and the host in a response header.
 async fn prosody(name: &'static str) -> RawShard {

@@ -130,16 +130,16 @@ impl Prosody {
             ("modules/mod_auth_anybody.lua", include_str!("prosody/mod_auth_anybody.lua")),
             (
                 "modules/mod_auth_roompin.lua",
-                include_str!("../../../controller/src/components/prosody/mod_auth_roompin.lua"),
+                include_str!("../../../controller/objects/src/components/prosody/mod_auth_roompin.lua"),
             ),
             (
                 "modules/mod_roompin_brewery.lua",
-                include_str!("../../../controller/src/components/prosody/mod_roompin_brewery.lua"),
+                include_str!("../../../controller/objects/src/components/prosody/mod_roompin_brewery.lua"),
             ),
             ("modules/mod_room_metadata_features.lua", include_str!("prosody/mod_room_metadata_features.lua")),
             (
                 "modules/mod_roompin_subtitles.lua",
-                include_str!("../../../controller/src/components/subtitles/mod_roompin_subtitles.lua"),
+                include_str!("../../../controller/objects/src/components/subtitles/mod_roompin_subtitles.lua"),
             ),
             ("prosody.cfg.lua", &configuration),
         ] {

@@ -135,5 +135,5 @@ impl Fixture {
 
 #[track_caller]
 fn assert_contains(value: &Value, expected: &Value) {
-    assert!(crate::apply::contains(value, expected), "{expected:#}\nis not all in\n{value:#}");
+    assert!(controller_objects::contains::contains(value, expected), "{expected:#}\nis not all in\n{value:#}");
 }

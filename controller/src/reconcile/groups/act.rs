@@ -7,6 +7,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use controller_api::{GroupKind, JITSI_LABEL, SERVES, SHARD_LABEL, STATE_LABEL};
+use controller_objects::build::{self, InstanceSettings};
 use controller_plan::{
     Note,
     bridges::{Action, BridgeDrainState, NODE_DRAIN_BLOCKED},
@@ -27,7 +28,6 @@ use super::{
 use crate::{
     apply::{self, MANAGER, creating, patching, read, write},
     audit::{self, Entry},
-    build::{self, InstanceSettings},
     kube_client::pass,
     observe::{PodView, placement::has_no_other_node},
     reconcile::Error,

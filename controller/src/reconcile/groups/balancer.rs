@@ -8,6 +8,9 @@
 use std::collections::BTreeSet;
 
 use controller_api::{ExposureType, GroupKind, JITSI_LABEL, SHARD_LABEL};
+use controller_objects::build::{
+    self, BalancerAddress, Component, Object, balanced_port, balancer_name, balancer_port,
+};
 use k8s_openapi::api::core::v1::{Pod, Service};
 use kube::{
     Api, ResourceExt,
@@ -19,7 +22,6 @@ use tokio::sync::MutexGuard;
 use super::{context::GroupContext, status};
 use crate::{
     apply::{self, LiveObjects, read, write},
-    build::{self, BalancerAddress, Component, Object, balanced_port, balancer_name, balancer_port},
     kube_client::pass,
     reconcile::{Context, Error},
 };

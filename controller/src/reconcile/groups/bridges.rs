@@ -3,6 +3,11 @@
 use std::time::Duration;
 
 use controller_api::{ExposureType, GroupKind, JITSI_LABEL, JitsiShard, SHARD_LABEL};
+use controller_objects::{
+    build::{self, BalancerAddress, Component, InstanceSettings},
+    checks::scaling::bridge_step,
+    validate::Strategy,
+};
 use controller_plan::bridges::Rules;
 use k8s_openapi::api::core::v1::{Pod, Service};
 use kube::{
@@ -20,12 +25,9 @@ use super::{
 };
 use crate::{
     apply::{self, MANAGER, creating, ownership, patching, read, write},
-    build::{self, BalancerAddress, Component, InstanceSettings},
-    checks::scaling::bridge_step,
     kube_client::pass,
     observe::PodView,
     reconcile::Error,
-    validate::Strategy,
 };
 
 /// Maximum time from the shutdown request until the bridge's pod is deleted. It covers the minute in which Jicofo moves

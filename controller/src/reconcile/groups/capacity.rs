@@ -1,13 +1,13 @@
 //! Collects what decides how much of the cluster a shard's groups may use.
 
 use controller_api::{GroupKind, JITSI_LABEL, JitsiShard};
+use controller_objects::build::{self, Component};
 use controller_plan::capacity::{Allowance, Placements, Shortage};
 use kube::{Api, ResourceExt, core::DeserializeGuard};
 
 use super::context::GroupContext;
 use crate::{
     apply::{self, read},
-    build::{self, Component},
     kube_client::pass,
     observe::placement::placements,
     reconcile::nodes::NodeState,

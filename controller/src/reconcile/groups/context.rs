@@ -3,17 +3,16 @@
 use std::collections::BTreeMap;
 
 use controller_api::{GroupKind, GroupStatus, JitsiShard};
+use controller_objects::{build, validate::ShardModel};
 use controller_plan::scaling::GroupModel;
 use jiff::Timestamp;
 use k8s_openapi::api::core::v1::{Pod, Secret};
 use kube::ResourceExt;
 
 use crate::{
-    build,
     metrics::ScalingCounts,
     observe::PodView,
     reconcile::{Context, nodes::NodeState},
-    validate::ShardModel,
 };
 
 /// Context shared by all groups of a shard during one reconcile.

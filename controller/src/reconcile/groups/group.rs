@@ -7,6 +7,7 @@ use std::{
 };
 
 use controller_api::{GroupKind, GroupStatus};
+use controller_objects::build::BalancerAddress;
 use controller_plan::{
     Note,
     bridge_group::{BridgeGroup, Outcome},
@@ -23,7 +24,6 @@ use kube::ResourceExt;
 use super::{context::GroupContext, pod_state};
 use crate::{
     audit,
-    build::BalancerAddress,
     kube_client::pass,
     observe::{PodView, placement::exceeds_quota},
 };

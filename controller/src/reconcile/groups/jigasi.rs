@@ -6,6 +6,7 @@
 use std::time::Duration;
 
 use controller_api::{GroupKind, MoveEndpoints};
+use controller_objects::build::{self, BalancerAddress, Component};
 use controller_plan::{
     bridges::Rules,
     scaling::{GroupModel, Step},
@@ -15,7 +16,6 @@ use super::{
     context::GroupContext,
     group::{Group, scaled_to_zero},
 };
-use crate::build::{self, BalancerAddress, Component};
 
 /// Time allowed for the remaining Jigasi pods to finish their calls after Jigasi is removed from the spec.
 const DISABLED_SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(4 * 3600);

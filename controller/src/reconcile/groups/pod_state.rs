@@ -6,6 +6,7 @@ use controller_api::{
     ATTEMPT, BALANCER, DRAIN_REASON, DRAIN_REQUESTED, DRAIN_SINCE, FIRST_PORT, PROTECTED_LABEL, PROTECTED_UNTIL,
     QUIET_SINCE, REPORT, SERVES, SHARED_PORT, SHUTDOWN_SINCE, STATE_LABEL, TEMPLATE_REVISION,
 };
+use controller_objects::build::BalancerAddress;
 use controller_plan::{
     bridges::{Bridge, BridgeDrainState, Obstacle, PodPhase, Port, Ports, State, reason},
     cordon::{node_deadline, time_to_drain},
@@ -17,7 +18,7 @@ use k8s_openapi::api::core::v1::Pod;
 use kube::ResourceExt;
 use serde_json::{Map, Value, json};
 
-use crate::{build::BalancerAddress, observe::PodView, reconcile::nodes::NodeState};
+use crate::{observe::PodView, reconcile::nodes::NodeState};
 
 /// Annotation that tells cluster autoscalers whether they may evict the pod.
 const SAFE_TO_EVICT: &str = "cluster-autoscaler.kubernetes.io/safe-to-evict";

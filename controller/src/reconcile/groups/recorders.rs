@@ -9,6 +9,7 @@ mod act;
 use std::collections::BTreeMap;
 
 use controller_api::{GroupKind, GroupStatus};
+use controller_objects::{build, validate::RecordersModel};
 use controller_plan::{
     Note,
     capacity::Allowance,
@@ -23,10 +24,9 @@ use kube::ResourceExt;
 pub(super) use self::act::execute;
 use super::context::GroupContext;
 use crate::{
-    audit, build,
+    audit,
     clients::recorder::PORT,
     observe::{PodView, recorder::recorder},
-    validate::RecordersModel,
 };
 
 /// Maximum number of recorders that are polled concurrently.

@@ -6,6 +6,7 @@ use controller_api::{
     COPY_OF, INITIAL_SIZES, JITSI_LABEL, JitsiShard, JitsiShardSpec, REGION_LABEL, SHARD_LABEL, SHARD_STATE_LABEL,
     SIGNALLING_REVISION,
 };
+use controller_objects::build;
 use controller_plan::{
     Note,
     shards::{Action, NewShard, Plan},
@@ -20,7 +21,6 @@ use serde_json::{Value, json};
 use super::reconciler::JitsiReconciler;
 use crate::{
     apply::{self, MANAGER, Refusals, drift, ownership, patching, write},
-    build,
     kube_client::pass,
 };
 

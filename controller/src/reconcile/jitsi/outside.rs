@@ -3,14 +3,14 @@
 //! A bridge that loses its XMPP connection loses its conferences, so a port stays open for as long as its shard exists.
 
 use controller_api::JitsiShard;
+use controller_objects::{
+    build::{self, Component, Object},
+    validate::Problem,
+};
 use k8s_openapi::api::core::v1::Service;
 use kube::ResourceExt;
 
 use super::reconciler::JitsiReconciler;
-use crate::{
-    build::{self, Component, Object},
-    validate::Problem,
-};
 
 impl JitsiReconciler<'_> {
     pub(super) fn outside_service(&self) -> Option<Service> {

@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use controller_api::{JITSI_LABEL, JitsiShard, JitsiShardSpec, SHARD_LABEL};
+use controller_objects::{build, components::prosody::login, model::Strategy};
 use controller_plan::shards::{NewShard, Observed, Plan, Wanted, plan_with_proxy_wait};
 use kube::ResourceExt;
 use serde_json::json;
@@ -10,9 +11,6 @@ use serde_json::json;
 use super::{act::kept_annotations, reconciler::JitsiReconciler};
 use crate::{
     apply::{self, drift},
-    build,
-    components::prosody::login,
-    model::Strategy,
     observe::{self, PodView},
 };
 

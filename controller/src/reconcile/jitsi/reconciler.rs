@@ -1,6 +1,11 @@
 //! The state that one reconcile of a Jitsi resource reads, and the ordinals, regions and specs derived from it.
 
 use controller_api::{JITSI_LABEL, Jitsi, JitsiShard, JitsiShardSpec, SHARD_LABEL};
+use controller_objects::{
+    build::{self, signalling_revision},
+    resources::secrets::{jigasi_secret_name, shard_key_name},
+    validate::{self, JitsiModel, ShardModel},
+};
 use controller_plan::verdict::ProxyViews;
 use k8s_openapi::api::core::v1::Pod;
 use kube::{
@@ -11,13 +16,10 @@ use serde_json::json;
 
 use crate::{
     apply::{self, LiveObjects, read},
-    build::{self, signalling_revision},
     kube_client::pass,
     observe,
     reconcile::{Context, Error, retained::is_retained},
-    resources::secrets::{jigasi_secret_name, shard_key_name},
     status::Rejection,
-    validate::{self, JitsiModel, ShardModel},
 };
 
 /// State of one reconcile of a Jitsi resource.

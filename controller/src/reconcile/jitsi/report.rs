@@ -1,6 +1,10 @@
 //! Computes the status of a Jitsi resource.
 
 use controller_api::{Counts, JitsiShard, JitsiStatus, Phase, ShardState, ShardSummary};
+use controller_objects::{
+    build::{Component, jitsi_selector},
+    model::VisitorsModel,
+};
 use controller_plan::{
     recording::NOT_WANTED,
     shards::{Observed, Plan, Shard},
@@ -11,8 +15,6 @@ use kube::ResourceExt;
 use super::reconciler::JitsiReconciler;
 use crate::{
     apply,
-    build::{Component, jitsi_selector},
-    model::VisitorsModel,
     observe::{self, rollout::Rollout},
     reconcile::recordings,
     status::{ADDITIONAL_PORTS, Fact, Readiness, false_since, find, holds, kinds, warnings},

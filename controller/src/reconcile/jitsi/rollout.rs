@@ -1,12 +1,12 @@
 //! Determines which steps remain until a Jitsi's spec has been rolled out to all of its shards and shared objects.
 
 use controller_api::{JITSI_LABEL, Phase, SHARD_LABEL};
+use controller_objects::build::{self, Component, JitsiObjects};
 use controller_plan::shards::{Action, Observed, Plan, Shard};
 
 use super::reconciler::JitsiReconciler;
 use crate::{
     apply,
-    build::{self, Component, JitsiObjects},
     observe::{
         self,
         rollout::{Rollout, blocking_pods, is_rolled_out},

@@ -1,12 +1,10 @@
 //! Reports whether participants can arrive through the Gateway.
 
+use controller_objects::components::proxy::route_name;
 use serde_json::Value;
 
 use super::reconciler::JitsiReconciler;
-use crate::{
-    components::proxy::route_name,
-    status::{Fact, kinds},
-};
+use crate::status::{Fact, kinds};
 
 impl JitsiReconciler<'_> {
     /// Returns the `RouteAccepted` condition, if the spec asks for an HTTPRoute.

@@ -5,6 +5,10 @@
 //! address, and remains until no shard and no web pod has that address.
 
 use controller_api::JITSI_LABEL;
+use controller_objects::{
+    build::Object,
+    components::services::{self, SharedService},
+};
 use controller_plan::shards::Shard;
 use k8s_openapi::api::{
     apps::v1::Deployment,
@@ -14,12 +18,7 @@ use k8s_openapi::api::{
 use kube::{ResourceExt, api::ObjectMeta};
 
 use super::reconciler::JitsiReconciler;
-use crate::{
-    apply,
-    build::Object,
-    components::services::{self, SharedService},
-    observe,
-};
+use crate::{apply, observe};
 
 impl JitsiReconciler<'_> {
     /// Removes the address of a newly enabled service from the desired shard spec while an outdated shard that lacks

@@ -2,16 +2,13 @@
 //! shards. This includes outdated shards, which otherwise keep their old template until they are replaced.
 
 use controller_api::{JitsiShard, JitsiShardSpec};
+use controller_objects::{build::signalling_revision, validate};
 use controller_plan::shards::{Action, Plan};
 use kube::{ResourceExt, api::Patch};
 use serde_json::{Map, Value, json};
 
 use super::reconciler::JitsiReconciler;
-use crate::{
-    apply::{self, MANAGER, Refusals, patching, write},
-    build::signalling_revision,
-    validate,
-};
+use crate::apply::{self, MANAGER, Refusals, patching, write};
 
 const DRAIN_SETTINGS: [&str; 3] = ["drainDeadline", "nodeDrainDeadline", "disableDisruptionBudgets"];
 const SCALED_COMPONENTS: [&str; 5] = ["jvb", "jibri", "sipJibri", "jigasi", "web"];

@@ -4,6 +4,10 @@
 use std::time::Duration;
 
 use controller_api::{ExposureType, JITSI_LABEL};
+use controller_objects::{
+    build::{self, Component, JitsiInput, JitsiObjects, JitsiSecrets, Object},
+    resources::secrets::{jigasi_secret_name, shard_key_name},
+};
 use controller_plan::elapsed;
 use k8s_openapi::api::core::v1::{Secret, Service};
 use kube::{ResourceExt, api::ObjectMeta};
@@ -11,13 +15,11 @@ use kube::{ResourceExt, api::ObjectMeta};
 use super::reconciler::JitsiReconciler;
 use crate::{
     apply::{self, apply, ownership, prune},
-    build::{self, Component, JitsiInput, JitsiObjects, JitsiSecrets, Object},
     observe::{self, PodView, ShardPods, placement::lacks_capacity, rollout::is_rolled_out},
     reconcile::{
         disruption,
         groups::balancer::{delete_if_unused, ingress_hosts},
     },
-    resources::secrets::{jigasi_secret_name, shard_key_name},
 };
 
 /// Time for which a starting proxy delays the next change. That change may be the repair of a proxy that cannot start.

@@ -1,11 +1,11 @@
 //! Reports the pods of a shard that do not fit into the cluster. Other shards and groups give way by these conditions.
 
 use controller_api::GroupKind;
+use controller_objects::build::{self, Component};
 use kube::ResourceExt;
 
 use super::reconciler::ShardReconciler;
 use crate::{
-    build::{self, Component},
     observe::{admission, placement::placements},
     status::{Fact, kinds},
 };

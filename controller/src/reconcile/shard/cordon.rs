@@ -2,12 +2,12 @@
 
 use std::collections::BTreeSet;
 
+use controller_objects::build::Component;
 use controller_plan::{cordon::Cordoned, shard::ComponentHealth, shards::NODE_INTERRUPTED};
 use jiff::Timestamp;
 use k8s_openapi::api::core::v1::Pod;
 
 use crate::{
-    build::Component,
     observe::PodView,
     reconcile::{Context, nodes::NodeState},
     status::{Fact, kinds},

@@ -1,5 +1,6 @@
 //! Asks a proxy to move the rooms of a shard whose drain deadline has passed.
 
+use controller_objects::resources::secrets::{ADMIN_TOKEN_KEY, admin_secret_name};
 use controller_plan::{
     Note,
     drain::{self, DrainInput, Outcome},
@@ -12,7 +13,6 @@ use crate::{
     apply::{Error, command_pod, read},
     kube_client::pass,
     observe::{self, OwnerState, PodView},
-    resources::secrets::{ADMIN_TOKEN_KEY, admin_secret_name},
     status::{Fact, kinds, true_since},
 };
 

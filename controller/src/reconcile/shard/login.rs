@@ -1,21 +1,23 @@
 //! Gives a shard its own copies of the login values, once they have been validated.
 
 use controller_api::{COPY_OF, JITSI_LABEL};
+use controller_objects::{
+    build::{
+        Object, ShardObjects,
+        login::{self, Data, LoginValues, Source},
+        signalling_revision,
+    },
+    model::ShardModel,
+    validate::{self, DependencyKind},
+};
 use k8s_openapi::api::core::v1::{PodSpec, Secret};
 use kube::{Api, ResourceExt};
 
 use super::reconciler::ShardReconciler;
 use crate::{
     apply::{Error, read},
-    build::{
-        Object, ShardObjects,
-        login::{self, Data, LoginValues, Source},
-        signalling_revision,
-    },
     kube_client::pass,
-    model::ShardModel,
     observe,
-    validate::{self, DependencyKind},
 };
 
 /// Spec paths of the login settings. A validation problem at one of them means that the login could admit users who

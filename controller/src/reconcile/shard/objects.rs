@@ -1,6 +1,11 @@
 //! Builds and writes the objects of a shard.
 
 use controller_api::{GroupKind, SHARD_CREATED, SHARD_LABEL, SHARD_STATE_LABEL, ShardState};
+use controller_objects::{
+    build::{self, Component, Secrets, ShardInput, ShardObjects, login, name},
+    model::ShardModel,
+    validate,
+};
 use controller_plan::shard::Signalling;
 use k8s_openapi::api::apps::v1::DaemonSet;
 use kube::{Api, ResourceExt, api::Patch};
@@ -9,11 +14,8 @@ use serde_json::json;
 use super::{cordon::SIGNALLING, reconciler::ShardReconciler, web_scaling};
 use crate::{
     apply::{self, MANAGER, apply, ownership, patching, prune, write},
-    build::{self, Component, Secrets, ShardInput, ShardObjects, login, name},
-    model::ShardModel,
     observe::{PodView, rollout::blocking_pods},
     reconcile::{Error, disruption, groups::balancer::delete_if_unused, retained},
-    validate,
 };
 
 impl ShardReconciler<'_> {

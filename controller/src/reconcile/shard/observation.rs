@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use controller_api::{Counts, GroupKind, JitsiShard, Phase, SHARD_LABEL, ShardState, ShardStatus};
+use controller_objects::build::Component;
 use controller_plan::{
     cordon::Cordoned,
     drain::{self, Reports},
@@ -15,7 +16,6 @@ use kube::{Api, ResourceExt, core::DeserializeGuard};
 use super::cordon;
 use crate::{
     apply::{self, LiveObjects, ownership, read},
-    build::Component,
     kube_client::pass,
     observe::{self, OwnerState, ShardPods},
     reconcile::Context,

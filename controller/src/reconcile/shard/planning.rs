@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use controller_api::{Phase, ShardState};
+use controller_objects::build::{Component, name, signalling_revision, spec_revision};
 use controller_plan::{
     cordon::{node_deadline, time_to_drain},
     drain::{self, DrainInput, DrainState},
@@ -14,7 +15,6 @@ use kube::ResourceExt;
 
 use super::{observation, reconciler::ShardReconciler, visitors::VisitorNodes};
 use crate::{
-    build::{Component, name, signalling_revision, spec_revision},
     observe::OwnerState,
     reconcile::Error,
     status::{Fact, kinds, true_since},

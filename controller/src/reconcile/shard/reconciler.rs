@@ -1,6 +1,12 @@
 //! The state that one reconcile of a shard reads before it plans.
 
 use controller_api::{GroupStatus, JitsiShard, SHARD_LABEL, ShardState, ShardStatus};
+use controller_objects::{
+    build::{self, Component, login::LoginValues},
+    kinds::shard_kinds,
+    model::Owner,
+    validate::ShardModel,
+};
 use controller_plan::{cordon::Eviction, elapsed};
 use k8s_openapi::api::core::v1::Secret;
 use kube::{ResourceExt, core::GroupVersionKind};
@@ -11,12 +17,9 @@ use super::{
 };
 use crate::{
     apply::{self, LiveObjects},
-    build::{self, Component, login::LoginValues},
-    model::Owner,
     observe::{self, OwnerState, rollout::is_rolled_out},
     reconcile::{Context, Error, in_force::InForce},
     status::{Rejection, kinds, true_since},
-    validate::ShardModel,
 };
 
 /// State of one reconcile of a shard.
@@ -52,8 +55,7 @@ impl<'a> ShardReconciler<'a> {
 
         let kinds = context.kinds().await?;
         let selector = format!("{SHARD_LABEL}={name}");
-        let mut live =
-            LiveObjects::list(&context.client, &namespace, &apply::shard_kinds(kinds), &selector).await?.trimmed();
+        let mut live = LiveObjects::list(&context.client, &namespace, &shard_kinds(kinds), &selector).await?.trimmed();
 
         let part = |group: &str, kind: &str, part| (GroupVersionKind::gvk(group, "v1", kind), build::name(&name, part));
         let mut essential_objects = vec![

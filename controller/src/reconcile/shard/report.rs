@@ -3,6 +3,11 @@
 use std::collections::BTreeSet;
 
 use controller_api::{Counts, GroupKind, Phase, ShardState, ShardStatus};
+use controller_objects::{
+    build::{self, Component, signalling_revision},
+    components::prosody::login,
+    model::Problem,
+};
 use controller_plan::{
     Note,
     cordon::Cordoned,
@@ -17,9 +22,6 @@ use kube::ResourceExt;
 use super::{cordon, observation, planning::ShardPlan, reconciler::ShardReconciler};
 use crate::{
     apply::drift,
-    build::{self, Component, signalling_revision},
-    components::prosody::login,
-    model::Problem,
     observe::{self, OwnerState, PodView, rollout::Rollout},
     reconcile::recordings,
     status::{self, ADDITIONAL_PORTS, Fact, Readiness, find, kinds, new_stall, new_warnings, warnings},

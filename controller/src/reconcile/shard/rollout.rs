@@ -1,15 +1,15 @@
 //! Determines which steps remain until a shard's spec has been rolled out to all of its objects and pods.
 
 use controller_api::GroupKind;
+use controller_objects::{
+    build::{self, Object, ShardObjects},
+    validate::Strategy,
+};
 use controller_plan::shard::Signalling;
 use k8s_openapi::api::apps::v1::Deployment;
 
 use super::reconciler::ShardReconciler;
-use crate::{
-    build::{self, Object, ShardObjects},
-    observe::rollout::Rollout,
-    validate::Strategy,
-};
+use crate::observe::rollout::Rollout;
 
 impl ShardReconciler<'_> {
     /// Returns the steps that remain until the current spec is rolled out.

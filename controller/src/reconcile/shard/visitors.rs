@@ -2,14 +2,12 @@
 //! of Prosody is deferred.
 
 use controller_api::{Counts, VISITOR_NODE_LABEL};
+use controller_objects::build::{self, Component, Object};
 use k8s_openapi::api::apps::v1::StatefulSet;
 use kube::ResourceExt;
 
 use super::reconciler::ShardReconciler;
-use crate::{
-    build::{self, Component, Object},
-    status::{Fact, kinds},
-};
+use crate::status::{Fact, kinds};
 
 /// Desired and ready counts of a shard's visitor nodes, and the number of visitors that they can hold.
 pub(super) struct VisitorNodes {

@@ -6,6 +6,10 @@
 
 use std::borrow::Cow;
 
+use controller_objects::{
+    build::{Component, Object, name},
+    model::ShardModel,
+};
 use k8s_openapi::api::apps::v1::Deployment;
 use kube::{
     Api, ResourceExt,
@@ -15,8 +19,6 @@ use serde_json::json;
 
 use crate::{
     apply::{self, LiveObjects, MANAGER, Refusals, write},
-    build::{Component, Object, name},
-    model::ShardModel,
     reconcile::Context,
 };
 

@@ -5,6 +5,7 @@
 
 use std::{collections::HashMap, path::PathBuf, sync::Arc, time::Duration};
 
+use controller_objects::jwt::{PublicKey, file_of};
 use futures_util::{
     FutureExt,
     future::{BoxFuture, Shared},
@@ -13,10 +14,7 @@ use jiff::{SignedDuration, Timestamp};
 use parking_lot::Mutex;
 use tokio::sync::Semaphore;
 
-use crate::{
-    jwt::{PublicKey, file_of},
-    metrics::RestMetrics,
-};
+use crate::metrics::RestMetrics;
 
 /// Maximum number of cached key IDs.
 const MAX_KNOWN_KEYS: usize = 64;

@@ -5,6 +5,7 @@
 //! because shard and namespace names contain no dots.
 
 use controller_api::{GroupKind, GroupSpec, GroupStatus, JitsiShard};
+use controller_objects::validate;
 use controller_plan::scaling::GroupModel;
 use kube::{Api, ResourceExt, api::ListParams, core::DeserializeGuard};
 
@@ -15,7 +16,6 @@ use crate::{
         group::{Fallbacks, ScalingGroup},
         refusal::Refusal,
     },
-    validate,
 };
 
 /// An existing group and its shard.

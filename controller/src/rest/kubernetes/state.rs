@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use controller_api::{Jitsi, JitsiShard, SHARD_LABEL};
+use controller_objects::validate::Defaults;
 use futures_util::{FutureExt, future::select_all};
 use jiff::Timestamp;
 use k8s_openapi::api::core::v1::Pod;
@@ -18,7 +19,6 @@ use crate::{
     kube_client::watch::cache,
     metrics::Metrics,
     rest::{auth::Guard, precheck::Precheck, refusal::Refusal},
-    validate::Defaults,
 };
 
 /// Field manager of all writes made through the REST API.

@@ -8,6 +8,7 @@
 mod managed_fields;
 
 use controller_api::{GroupSpec, JitsiShard};
+use controller_objects::validate;
 use kube::{
     Api, ResourceExt,
     api::{Patch, PatchParams, ValidationDirective},
@@ -23,7 +24,6 @@ use crate::{
         edit::check_kept_size,
         refusal::{Problem, Refusal, owners},
     },
-    validate,
 };
 
 /// Maximum number of attempts when concurrent writes cause conflicts.

@@ -1,8 +1,7 @@
 //! Reasons for rejecting a webhook request.
 
 use axum::http::StatusCode;
-
-use crate::jwt;
+use controller_objects::jwt;
 
 /// Reason for rejecting a webhook request.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]

@@ -3,6 +3,7 @@
 use std::{net::IpAddr, sync::Arc};
 
 use controller_api::{GroupKind, SHARD_LABEL};
+use controller_objects::validate::Adoption;
 use k8s_openapi::api::core::v1::Pod;
 use kube::{
     Api, ResourceExt,
@@ -11,7 +12,7 @@ use kube::{
 };
 
 use super::{Refusal, Target, WebhookState};
-use crate::{apply::read, observe::PodView, validate::Adoption};
+use crate::{apply::read, observe::PodView};
 
 /// Owner of a recorder pod.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -2,11 +2,11 @@
 
 use std::collections::HashMap;
 
+use controller_objects::{jwt::Token, validate::TokenRules};
 use jiff::{SignedDuration, Timestamp};
 use parking_lot::Mutex;
 
 use super::Refusal;
-use crate::{jwt::Token, validate::TokenRules};
 
 /// Maximum remaining lifetime of an accepted token. `ReplayGuard` records only in memory which pod used a token, and a
 /// longer-lived token could outlast that record.

@@ -1,8 +1,10 @@
 //! Tests of the routes for sidecars.
 
+use controller_objects::jwt::Rules;
+use testkit::jwt::sign;
+
 use super::*;
 use crate::{
-    jwt::{Rules, tests::sign},
     machines::rest::sidecar::MAX_EXTRA_SIDECARS,
     rest::{
         auth::{Keys, SidecarArgs},

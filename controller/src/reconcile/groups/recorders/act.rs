@@ -3,6 +3,10 @@
 
 use std::collections::BTreeMap;
 
+use controller_objects::{
+    build::{self, RecorderSettings},
+    components::jibri::disk,
+};
 use controller_plan::{
     Note,
     recorders::{Action, DeleteReason, Recorder, crashed_event, deletion_event, isolated_event, mark},
@@ -19,9 +23,7 @@ use super::{RecorderPlan, by_uid};
 use crate::{
     apply::{self, creating, patching, read, write},
     audit::{self, Entry},
-    build::{self, RecorderSettings},
     clients::recorder::PORT,
-    components::jibri::disk,
     observe::{PodView, recorder::label},
     reconcile::{
         Error,

@@ -1,0 +1,69 @@
+//! Builds Kubernetes objects from the desired state.
+//!
+//! The functions are pure: equal input gives equal objects, so a caller can compare them with the existing ones and
+//! write only the differences. Objects contain only the fields that the controller owns. They are written by
+//! server-side apply with force, which leaves the fields of other managers unchanged.
+
+mod groups;
+mod jitsi;
+pub mod login;
+mod mounts;
+mod objects;
+mod overlay;
+pub mod passwords;
+mod secrets;
+mod shard;
+pub mod templates;
+
+pub(crate) use self::mounts::{check_jitsi_pods, check_shard_pods};
+pub use self::{
+    groups::{
+        brewery_address, bridge, bridge_revision, enabling_variable, jigasi_pod, jigasi_revision, recorder,
+        recorder_revision,
+    },
+    jitsi::{jitsi, routers},
+    mounts::{of_proxies as proxy_mounts, of_shard as shard_mounts},
+    objects::{JitsiObjects, ShardObjects},
+    secrets::Secrets,
+    shard::{ShardInput, shard, shared_env, signalling_revision, spec_revision},
+};
+pub use crate::{
+    components::{
+        jibri::objects::{RecorderSettings, of_kind as recorders_of},
+        jvb::{
+            balancer::{balanced_port, balancer_name, balancer_port},
+            exposure::{advertised_port, service as bridge_service},
+            routed::{turn_bridges, udp_bridges},
+            stop_hook::with_existing as with_existing_stop_hook,
+        },
+        media_router::objects::routed_bridges,
+        shared::JAVA_OPTIONS,
+        turn::{common::CREDENTIALS as TURN_CREDENTIALS_KEY, objects::secret_name as turn_secret_name},
+        web::objects::add_replicas as add_web_replicas,
+    },
+    model::Component,
+    resources::{
+        bare_pod::{BalancerAddress, InstanceSettings},
+        env::env_name,
+        input::JitsiInput,
+        labels::{controller_selector, jitsi_selector, name},
+        object::{Kinds, Object, checksum},
+        secrets::{ADMIN_TOKEN_KEY, JitsiSecrets, MESH_KEY_KEY},
+    },
+};
+
+#[cfg(test)]
+pub(crate) mod tests;
+
+// Aliases that keep the names from earlier releases available.
+#[doc(hidden)]
+pub use self::{
+    InstanceSettings as Place, RecorderSettings as RecorderPlace, jigasi_pod as gateway,
+    jigasi_revision as gateway_revision,
+};
+// Names from earlier releases.
+#[doc(hidden)]
+pub use controller_plan::recorders::mark::eviction;
+
+#[doc(hidden)]
+pub use crate::webhook::Webhook;

@@ -1,0 +1,282 @@
+//! Resolves the scaling settings of a group. The shard's overrides take precedence over the component's settings, which
+//! take precedence over the defaults.
+
+use std::time::Duration;
+
+use controller_api::{GroupKind, GroupSpec, JitsiShardSpec, ScalingSpec, ScheduleSpec, TimeText, parse_time};
+use controller_plan::scaling::{Basis, GroupModel, Options, Step};
+use jiff::Timestamp;
+
+use super::problems::Problems;
+
+/// The scaling settings of a component.
+pub struct GroupSettings<'a> {
+    /// Path of the component's settings: `spec.jvb`.
+    pub path: &'a str,
+    pub kind: GroupKind,
+    pub min: i32,
+    pub max: i32,
+    /// Fixed number of idle recorders to keep.
+    pub spares: Option<i32>,
+    /// Whether the group scales with load, unless `enableAutoScale` is false.
+    pub autoscale: bool,
+    pub scaling: Option<&'a ScalingSpec>,
+}
+
+/// Returns the desired scaling behaviour of a group.
+pub fn group(component: &GroupSettings<'_>, overrides: Option<&GroupSpec>, problems: &mut Problems) -> GroupModel {
+    let empty = ScalingSpec::default();
+    let base = component.scaling.unwrap_or(&empty);
+    let shard_scaling = overrides.and_then(|group| group.scaling.as_ref()).unwrap_or(&empty);
+
+    let basis = if component.kind.is_recorder() { Basis::Availability } else { Basis::Stress };
+    // The thresholds for recorders are the defaults of jitsi-autoscaler. The scale-up threshold for bridges leaves
+    // headroom, because Jicofo treats a stress of 0.8 as overload, and a new bridge takes a few minutes to start. The
+    // scale-down threshold is low enough that the remaining bridges can take over the load of a removed one, even if
+    // only two thirds of the group remain.
+    let (up, down) = match basis {
+        Basis::Stress => (0.6, 0.3),
+        Basis::Availability => (1.0, 2.0),
+    };
+
+    let min = overrides.and_then(|group| group.min_desired).unwrap_or(component.min);
+    let max = overrides.and_then(|group| group.max_desired).unwrap_or_else(|| component.max.max(min));
+    problems.check(
+        min <= max,
+        &format!("{}.maxDesired", group_path(component.kind)),
+        "must not be less than the minimum number of pods",
+    );
+
+    macro_rules! pick {
+        ($field:ident) => {
+            shard_scaling.$field.clone().or_else(|| base.$field.clone())
+        };
+    }
+    let mut time = |configured: Option<TimeText>, field: &str, default: u64| match configured {
+        None => Duration::from_secs(default),
+        Some(text) => parse_time(&text).unwrap_or_else(|| {
+            problems.add(
+                format!("{}.scaling.{field}", component.path),
+                "must be a duration from '1s' to '30d', such as '60s' or '8m'",
+            );
+            Duration::from_secs(default)
+        }),
+    };
+    let period = time(pick!(scale_period), "scalePeriod", 60);
+    let grace = time(pick!(grace_period), "gracePeriod", 480);
+    let protected = time(pick!(protected_time), "protectedTime", 600);
+
+    let count = |configured: Option<i32>, default: u32| {
+        configured.and_then(|n| u32::try_from(n).ok()).unwrap_or(default).max(1)
+    };
+    let options = Options {
+        min,
+        max,
+        up_quantity: pick!(scale_up_quantity).unwrap_or(1).max(0),
+        down_quantity: pick!(scale_down_quantity).unwrap_or(1).max(0),
+        up_threshold: pick!(scale_up_threshold).unwrap_or(up),
+        down_threshold: pick!(scale_down_threshold).unwrap_or(down),
+        period,
+        up_periods: count(pick!(scale_up_periods_count), 2),
+        down_periods: count(pick!(scale_down_periods_count), 4),
+    };
+
+    let ordered = match basis {
+        Basis::Stress => options.down_threshold <= options.up_threshold,
+        Basis::Availability => options.down_threshold >= options.up_threshold,
+    };
+    problems.check(
+        ordered,
+        &format!("{}.scaling.scaleDownThreshold", component.path),
+        match basis {
+            Basis::Stress => "must not be greater than scaleUpThreshold, or the group would keep scaling up and down",
+            Basis::Availability => {
+                "must not be less than scaleUpThreshold, or the group would keep scaling up and down"
+            }
+        },
+    );
+
+    // An override with thresholds or periods selects threshold-based scaling instead of a fixed number of spares.
+    let by_periods = shard_scaling.scale_up_threshold.is_some()
+        || shard_scaling.scale_down_threshold.is_some()
+        || shard_scaling.scale_period.is_some()
+        || shard_scaling.scale_up_periods_count.is_some()
+        || shard_scaling.scale_down_periods_count.is_some();
+
+    GroupModel {
+        kind: component.kind,
+        basis,
+        options,
+        spares: if by_periods { None } else { component.spares },
+        autoscale: component.autoscale && pick!(enable_auto_scale).unwrap_or(true),
+        launch: pick!(enable_launch).unwrap_or(true),
+        scheduler: pick!(enable_scheduler).unwrap_or(true),
+        reconfigure: pick!(enable_reconfiguration).unwrap_or(true),
+        grace,
+        protected,
+        protect_launches_until: overrides
+            .and_then(|group| group.protect_launches_until.as_deref())
+            .and_then(|text| timestamp(text, component.kind, "protectLaunchesUntil", problems)),
+        grace_until: overrides
+            .and_then(|group| group.grace_period_until.as_deref())
+            .and_then(|text| timestamp(text, component.kind, "gracePeriodUntil", problems)),
+        word: overrides
+            .and_then(|group| group.desired.as_ref())
+            .map(|desired| (desired.count, desired.said_at.clone())),
+        schedule: schedule(pick!(scheduled_scaling), component, problems),
+    }
+}
+
+/// Returns the rule for a shard's bridges. Settings that only jitsi-autoscaler's rule has select that rule, and so does
+/// an override, which is how the REST API changes a group.
+pub fn bridge_step(spec: &JitsiShardSpec) -> Step {
+    macro_rules! sets_pace {
+        ($options:expr) => {
+            [
+                $options.scale_up_quantity,
+                $options.scale_down_quantity,
+                $options.scale_up_periods_count,
+                $options.scale_down_periods_count,
+            ]
+            .iter()
+            .any(Option::is_some)
+        };
+    }
+
+    let scaling = spec.template.jvb.as_ref().and_then(|jvb| jvb.scaling.as_ref());
+    let is_explicit = scaling.is_some_and(|scaling| {
+        let mut periods = scaling.scheduled_scaling.iter().flat_map(|schedule| &schedule.periods);
+        sets_pace!(scaling)
+            || scaling.grace_period.is_some()
+            || periods.any(|period| sets_pace!(period.scaling_options))
+    });
+    let has_override = spec.groups.iter().any(|group| group.kind == GroupKind::Jvb);
+
+    if is_explicit || has_override { Step::Fixed } else { Step::Proportional }
+}
+
+fn group_path(kind: GroupKind) -> String {
+    format!("spec.groups[{}]", kind.as_str())
+}
+
+fn timestamp(text: &str, kind: GroupKind, field: &str, problems: &mut Problems) -> Option<Timestamp> {
+    let time = text.parse().ok();
+    if time.is_none() {
+        problems.add(
+            format!("{}.{field}", group_path(kind)),
+            format!("'{text}' is not an RFC 3339 timestamp; use the form '2026-11-21T18:30:00Z'"),
+        );
+    }
+    time
+}
+
+/// Validates a schedule and returns it if it is enabled.
+fn schedule(
+    configured: Option<ScheduleSpec>,
+    component: &GroupSettings<'_>,
+    problems: &mut Problems,
+) -> Option<ScheduleSpec> {
+    let schedule = configured.filter(|schedule| schedule.enabled)?;
+    let at = |field: &str| format!("{}.scaling.scheduledScaling.{field}", component.path);
+
+    if let Some(zone) = &schedule.timezone
+        && jiff::tz::TimeZone::get(zone).is_err()
+    {
+        problems.add(at("timezone"), format!("'{zone}' is not a known time zone; use a name such as 'Europe/Paris'"));
+    }
+    if let Some(smooth) = &schedule.smooth
+        && parse_time(smooth).is_none()
+    {
+        problems.add(at("smooth"), "must be a duration from '1s' to '30d', such as '30m'");
+    }
+
+    let mut names = std::collections::BTreeSet::new();
+    for period in &schedule.periods {
+        if !names.insert(&period.name) {
+            problems.add(at("periods"), format!("two periods are named '{}'; give each a unique name", period.name));
+        }
+
+        let options = &period.scaling_options;
+        if let (Some(min), Some(max)) = (options.min_desired, options.max_desired)
+            && min > max
+        {
+            problems.add(at("periods"), format!("minDesired is greater than maxDesired in period '{}'", period.name));
+        }
+    }
+
+    Some(schedule)
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn thresholds_may_be_equal_but_not_reversed() {
+        let is_rejected = |up, down| {
+            let (path, kind) = ("spec.jvb", GroupKind::Jvb);
+            let component = GroupSettings { path, kind, min: 1, max: 9, spares: None, autoscale: true, scaling: None };
+            let scaling = ScalingSpec {
+                scale_up_threshold: Some(up),
+                scale_down_threshold: Some(down),
+                ..ScalingSpec::default()
+            };
+            let mut problems = Problems::default();
+            group(&component, Some(&GroupSpec { kind, scaling: Some(scaling), ..GroupSpec::default() }), &mut problems);
+            problems.finish().is_err()
+        };
+        assert_eq!([is_rejected(0.5, 0.5), is_rejected(0.5, 0.6)], [false, true]);
+    }
+
+    #[test]
+    fn explicit_pace_and_overrides_select_the_fixed_step() {
+        let step = |scaling, groups| {
+            let spec = json!({"domain": "example.org", "jvb": {"scaling": scaling}, "groups": groups});
+            bridge_step(&serde_json::from_value(spec).unwrap())
+        };
+        let schedule = |options| {
+            let period =
+                json!({"name": "a", "dayOfWeek": [1], "startHour": 8, "endHour": 9, "scalingOptions": options});
+            json!({"scheduledScaling": {"enabled": true, "periods": [period]}})
+        };
+
+        for scaling in [json!(null), json!({"scaleUpThreshold": 0.5}), schedule(json!({"minDesired": 3}))] {
+            assert_eq!(step(scaling.clone(), json!([{"kind": "jibri"}])), Step::Proportional);
+            assert_eq!(step(scaling, json!([{"kind": "jvb"}])), Step::Fixed);
+        }
+        for scaling in
+            [json!({"scaleUpQuantity": 1}), json!({"gracePeriod": "8m"}), schedule(json!({"scaleDownQuantity": 0}))]
+        {
+            assert_eq!(step(scaling, json!([])), Step::Fixed);
+        }
+    }
+
+    fn recorders(shard_scaling: ScalingSpec) -> GroupModel {
+        let component = GroupSettings {
+            path: "spec.jibri",
+            kind: GroupKind::Jibri,
+            min: 2,
+            max: 9,
+            spares: Some(2),
+            autoscale: true,
+            scaling: None,
+        };
+        let overrides = GroupSpec { kind: GroupKind::Jibri, scaling: Some(shard_scaling), ..GroupSpec::default() };
+        let mut problems = Problems::default();
+        group(&component, Some(&overrides), &mut problems)
+    }
+
+    #[test]
+    fn override_with_thresholds_or_periods_replaces_spares() {
+        assert_eq!(recorders(ScalingSpec::default()).spares, Some(2));
+        let flags_only =
+            ScalingSpec { enable_launch: Some(false), scale_up_quantity: Some(2), ..ScalingSpec::default() };
+        assert_eq!(recorders(flags_only).spares, Some(2), "flags and quantities do not replace spares");
+        let model = recorders(ScalingSpec { scale_up_threshold: Some(1.5), ..ScalingSpec::default() });
+        assert_eq!((model.spares, model.options.up_threshold, model.options.down_threshold), (None, 1.5, 2.0));
+        let model = recorders(ScalingSpec { scale_period: Some("30s".into()), ..ScalingSpec::default() });
+        assert_eq!((model.spares, model.options.period), (None, Duration::from_secs(30)));
+    }
+}

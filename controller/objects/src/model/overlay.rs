@@ -1,0 +1,27 @@
+//! The validated `podTemplate` fields of a resource.
+
+use std::collections::BTreeMap;
+
+use serde_json::{Map, Value};
+
+use super::component::Component;
+
+/// One `podTemplate` field.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct Overlay {
+    /// Path of the field, such as `spec.jvb.podTemplate`.
+    pub(crate) path: String,
+    pub(crate) patch: Map<String, Value>,
+}
+
+/// The overlays for pod templates.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Overlays {
+    /// The overlay for all pods, which is merged first.
+    pub(crate) all_pods: Option<Overlay>,
+    pub(crate) by_component: BTreeMap<Component, Overlay>,
+    /// Number of times that each referenced Secret and ConfigMap has changed. The pods that read such an object get an
+    /// annotation derived from its number, so that a change replaces them.
+    #[doc(hidden)]
+    pub revisions: BTreeMap<String, i64>,
+}

@@ -1,0 +1,154 @@
+//! Tests of defaults, errors and warnings.
+
+mod login;
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use controller_api::{Jitsi, JitsiShard};
+use k8s_openapi::ByteString;
+use serde_json::{Value, json};
+
+use super::*;
+
+fn resource(spec: &Value) -> Jitsi {
+    serde_json::from_value(json!({
+        "apiVersion": "apps.jit.si/v1alpha1", "kind": "Jitsi",
+        "metadata": { "name": "meet", "namespace": "video", "uid": "1" }, "spec": spec,
+    }))
+    .unwrap()
+}
+
+fn model(spec: &Value) -> JitsiModel {
+    jitsi(&resource(spec), &Defaults::default(), None).unwrap()
+}
+
+/// The cases are in `tests/advice.yaml`.
+#[test]
+fn invalid_and_ineffective_settings_are_reported() {
+    let text = std::fs::read_to_string(concat!(env!("CARGO_MANIFEST_DIR"), "/src/validate/tests/advice.yaml")).unwrap();
+    let cases: Vec<Value> = serde_saphyr::from_str(&text).unwrap();
+    let mut failures = String::new();
+    for case in cases {
+        let mut spec = json!({"domain": "m.org"});
+        spec.as_object_mut().unwrap().extend(case["spec"].as_object().unwrap().clone());
+        let actual = match jitsi(&resource(&spec), &Defaults::default(), None) {
+            Ok(model) => json!({"warned": model.warnings.iter().map(|one| &one.path).collect::<Vec<_>>()}),
+            Err(Invalid(found)) => json!({"refused": found.iter().map(ToString::to_string).collect::<Vec<_>>()}),
+        };
+        if actual["warned"] != case["warned"] || actual["refused"] != case["refused"] {
+            failures += &format!("\n{spec}\n{actual:#}");
+        }
+    }
+    assert!(failures.is_empty(), "{failures}");
+}
+
+/// In a debug build, kube's watcher needs about 200 times the size of a resource on a thread's stack of 2 MiB.
+#[test]
+fn resource_is_small_enough_for_the_stack_of_a_watcher() {
+    assert!(size_of::<Jitsi>() < 10_000, "{} bytes; put the specs of new components in a `Box`", size_of::<Jitsi>());
+}
+
+#[test]
+fn defaults_are_resolved() {
+    let model = model(&json!({ "domain": "meet.example.org" }));
+    assert_eq!((model.shards, model.graceful_upgrade, model.paused), (1, true, false));
+    assert_eq!(model.drain_deadline.as_secs(), 4 * 3600);
+    let edge = model.edge.unwrap();
+    assert_eq!((edge.proxy.replicas, edge.proxy.service_type.as_str()), (2, "ClusterIP"));
+    assert!(edge.ingress.is_none() && edge.gateway.is_none());
+    let shard = model.sample;
+    assert_eq!(shard.jicofo.image, "ghcr.io/jitsi/jicofo:stable-11509-1");
+    assert_eq!(shard.bridges.strategy, Strategy::Static { replicas: 1 });
+    assert_eq!((shard.bridges.port, shard.bridges.graceful), (10_000, None));
+    assert_eq!(shard.secret, "meet-0-secrets");
+    assert!(shard.recorders.is_none() && shard.network.is_some());
+    assert_eq!(shard.timezone, "UTC");
+}
+
+#[test]
+fn sample_resolves_without_warnings() {
+    let sample: Jitsi = serde_saphyr::from_str(include_str!("../../../tests/data/sample.yaml")).unwrap();
+    let model = jitsi(&sample, &Defaults::default(), None).unwrap();
+    assert_eq!(model.region(0), Some("europe"));
+    assert_eq!(model.sample.bridges.strategy, Strategy::Autoscaled { min: 1, max: 10 });
+    assert_eq!(model.sample.recorders.as_ref().and_then(|r| r.group.spares), Some(1));
+    assert_eq!(model.warnings, []);
+}
+
+#[test]
+fn unusable_passwords_cause_a_warning_that_names_only_the_key() {
+    let spec = json!({
+        "domain": "m.org", "existingSecret": "mine", "jwt": { "appId": "a", "secret": { "name": "mine", "key": "jwt" } },
+    });
+    let jitsi = resource(&spec);
+    let warnings = |passwords: [&str; 3]| {
+        let keys = ["JICOFO_AUTH_PASSWORD", "JVB_AUTH_PASSWORD", "jwt"];
+        let data = keys.into_iter().zip(passwords).map(|(k, v)| (k.to_owned(), ByteString(v.into()))).collect();
+        let mut existing = Existing::default();
+        for dependency in dependencies(&jitsi.spec.template) {
+            existing.secrets.insert(dependency.name.clone(), keys.map(str::to_owned).into());
+            existing.unfit.entry(dependency.name.clone()).or_default().extend(dependency.unfit(&data));
+        }
+        let found = super::jitsi(&jitsi, &Defaults::default(), Some(&existing)).unwrap().warnings;
+        found.iter().map(ToString::to_string).collect::<Vec<_>>()
+    };
+    assert_eq!(warnings(["aB3-_.+/=", "x", "a b$'"]), [""; 0], "a JWT key may contain more characters than a password");
+    for password in ["a b", "a\"b", "a'b", "a$b", "a\\b", "ab\n"] {
+        let found = warnings([password, "x", "x"]);
+        assert_eq!(found.len(), 1, "{password}");
+        assert!(
+            found[0]
+                .starts_with("spec.existingSecret: the Jitsi images cannot read JICOFO_AUTH_PASSWORD of Secret 'mine'")
+        );
+        assert!(!found[0].contains(password), "the warning must not reveal the password");
+    }
+    assert!(warnings(["a b", "c d", "e\"f"])[0].contains("JICOFO_AUTH_PASSWORD and JVB_AUTH_PASSWORD"));
+    assert!(warnings(["x", "x", "e\"f"])[0].starts_with("spec.jwt.secret: the Jitsi images cannot read jwt"));
+}
+
+#[test]
+fn shard_inherits_the_settings_of_its_jitsi() {
+    let parent = model(&json!({ "domain": "m.org", "drainDeadline": "1h", "jvb": { "gracefulShutdown": true } }));
+    let mut one = JitsiShard::new("meet-4", parent.shard_spec(Some("us")));
+    one.metadata.labels = Some(BTreeMap::from([("apps.jit.si/jitsi".to_owned(), "meet".to_owned())]));
+    let model = shard(&one, &Defaults::default(), None).unwrap();
+    assert_eq!((model.name.as_str(), model.region.as_str(), model.jitsi.as_deref()), ("meet-4", "us", Some("meet")));
+    assert_eq!(model.drain_deadline.as_secs(), 3600);
+    assert_eq!(model.bridges.graceful.map(|time| time.as_secs()), Some(14_400));
+}
+
+#[test]
+fn dependencies_must_exist_with_their_keys() {
+    let spec = json!({
+        "domain": "m.org", "existingSecret": "mine", "jibri": { "enabled": true },
+        "turn": { "host": "turn.m.org", "secret": { "name": "turn", "key": "k" } },
+        "web": { "customConfigCM": { "name": "look" } },
+    });
+    let set = |keys: &[&str]| keys.iter().map(ToString::to_string).collect::<BTreeSet<_>>();
+    let mut existing = Existing::default();
+    existing
+        .secrets
+        .insert("mine".to_owned(), set(&["JICOFO_AUTH_PASSWORD", "JVB_AUTH_PASSWORD", "JIBRI_XMPP_PASSWORD"]));
+    existing.config_maps.insert("look".to_owned(), set(&["custom-config.js"]));
+    let Invalid(found) = jitsi(&resource(&spec), &Defaults::default(), Some(&existing)).unwrap_err();
+    let found: Vec<String> = found.iter().map(ToString::to_string).collect();
+    assert_eq!(
+        found,
+        [
+            "spec.existingSecret: Secret 'mine' has no key 'JIBRI_RECORDER_PASSWORD'; add it",
+            "spec.turn.secret: there is no Secret 'turn' in this namespace; create it or correct the name",
+        ]
+    );
+}
+
+#[test]
+fn turn_server_requires_its_secret_in_existing_secret() {
+    let turn = json!({ "host": "turn.m.org", "server": { "tlsSecretName": "mine" } });
+    let resource = resource(&json!({ "domain": "m.org", "existingSecret": "mine", "turn": turn }));
+    let keys = ["JICOFO_AUTH_PASSWORD", "JVB_AUTH_PASSWORD", "tls.crt", "tls.key"].map(str::to_owned).into();
+    let existing = Existing { secrets: [("mine".to_owned(), keys)].into(), ..Existing::default() };
+    assert_eq!(
+        jitsi(&resource, &Defaults::default(), Some(&existing)).unwrap_err().to_string(),
+        "spec.existingSecret: Secret 'mine' has no key 'TURN_CREDENTIALS'; add it"
+    );
+}
