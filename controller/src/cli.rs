@@ -15,10 +15,10 @@ use std::{
 
 use clap::{Args, Parser, Subcommand, ValueEnum};
 use controller_objects::jwt::Rules;
+use controller_rest::auth::{self, Guard, Keys};
 
 pub(crate) use self::machines::Machines;
 pub use self::recorders::Recorders;
-use crate::rest::auth::{self, Guard, Keys};
 
 /// `EX_USAGE` of sysexits.h: the command line is invalid, so a restart will not help.
 pub const EXIT_USAGE: u8 = 64;
@@ -279,7 +279,7 @@ pub(crate) fn dispatch_all(
             }
         },
         Command::Import(args) => args.run(import::check, out, err),
-        Command::Crds => match crate::crds::yaml() {
+        Command::Crds => match controller_kubernetes::crds::yaml() {
             Ok(yaml) => {
                 let _ = out.write_all(yaml.as_bytes());
                 ExitCode::SUCCESS

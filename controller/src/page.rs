@@ -16,9 +16,10 @@ use axum::{
     routing::get,
 };
 use common::status_page::{CONTROLLER, Page};
+use controller_kubernetes::{lease::Leadership, rest::Rest};
 
 use self::live::Live;
-use crate::{lease::Leadership, machines::Groups, rest::Rest};
+use crate::machines::Groups;
 
 /// Data source of the page: the REST API's watch caches, which every replica maintains.
 #[derive(Clone)]

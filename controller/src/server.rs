@@ -11,7 +11,19 @@ mod watches;
 use std::{net::SocketAddr, pin::pin, sync::Arc, time::Duration};
 
 use anyhow::Context as _;
+use controller_kubernetes::{
+    adopt,
+    clients::HttpPodClient,
+    events::Events,
+    kube_client,
+    lease::{Elector, KubeLease, Leadership, Timing, kube_api},
+    metrics::Metrics,
+    reconcile::{self, Context, LeaderCache},
+    rest,
+    rest::Rest,
+};
 use controller_objects::{validate::Defaults, webhook::Webhook};
+use controller_rest::auth;
 use jiff::Timestamp;
 use kube::{Client, Config};
 use tokio::{
@@ -21,17 +33,7 @@ use tokio::{
 };
 
 use self::supervisor::{Supervisor, stalled};
-use crate::{
-    adopt,
-    clients::HttpPodClient,
-    events::Events,
-    kube_client,
-    lease::{Elector, KubeLease, Leadership, Timing, kube_api},
-    metrics::Metrics,
-    page::Source,
-    reconcile::{self, Context, LeaderCache},
-    rest::{self, Rest},
-};
+use crate::page::Source;
 
 /// Options of the `run` command.
 #[derive(Clone, Debug)]
@@ -73,7 +75,7 @@ pub struct Clients {
 /// Fails if a client cannot be created, and in the same cases as [`run_with_clients`].
 pub async fn run(
     options: Options,
-    guard: rest::auth::Guard,
+    guard: auth::Guard,
     config: Config,
     shutdown: impl Future<Output = ()>,
 ) -> anyhow::Result<()> {
@@ -105,7 +107,7 @@ fn start_lease_thread() -> std::io::Result<(Handle, oneshot::Sender<()>)> {
 /// Fails if a port cannot be bound, or if a long-running task ends, panics or stalls.
 pub async fn run_with_clients(
     options: Options,
-    guard: rest::auth::Guard,
+    guard: auth::Guard,
     clients: Clients,
     shutdown: impl Future<Output = ()>,
 ) -> anyhow::Result<()> {
@@ -114,7 +116,7 @@ pub async fn run_with_clients(
 
 async fn serve(
     options: Options,
-    guard: rest::auth::Guard,
+    guard: auth::Guard,
     clients: Clients,
     lease_runtime: &Handle,
     shutdown: impl Future<Output = ()>,
@@ -146,7 +148,7 @@ async fn serve(
         loading_key = Some(secret::load(&supervisor, &client, &options.lease_namespace, name, webhook.clone()).await);
     }
 
-    rest::auth::announce(&guard);
+    auth::announce(&guard);
     let (rest, update_caches) = Rest::new(rest::Parts {
         client: client.clone(),
         namespace: options.namespace.clone(),
@@ -162,7 +164,7 @@ async fn serve(
     let known = Arc::downgrade(&rest);
     metrics.know_groups(move || known.upgrade().map(|rest| (rest.seen(), rest.load())).unwrap_or_default());
 
-    let serving = rest::serve::serve_all(rest_listener, rest.clone(), signalled(stop_serving.subscribe()));
+    let serving = rest::serve_all(rest_listener, rest.clone(), signalled(stop_serving.subscribe()));
     let serving = supervisor.spawn("REST server", serving);
 
     let electing = {

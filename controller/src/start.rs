@@ -5,8 +5,10 @@ mod repeats;
 use std::process::ExitCode;
 
 use anyhow::Context;
+use controller_kubernetes::rest::Settings;
 use controller_objects::validate::Defaults;
 use controller_plan::machines::Reason;
+use controller_rest::auth::Guard;
 use futures_util::future::BoxFuture;
 use kube::Config;
 use rand::RngExt;
@@ -17,7 +19,6 @@ use self::repeats::Repeats;
 use crate::{
     cli::{self, EXIT_CONFIG, EXIT_UNAVAILABLE, EXIT_USAGE, LogFormat, Machines, Run, Switch},
     machines::{self, Groups, metrics::MachineMetrics},
-    rest::{Settings, auth::Guard},
     server::{self, Options, SHUTDOWN_TIMEOUT},
 };
 

@@ -37,7 +37,7 @@ pub struct Recorders {
     #[arg(long, value_name = "LABELS", env = "JIBRI_BUSY_LABELS", requires = "adopt_recorders")]
     pub busy_labels: Option<String>,
     /// Port on which adopted recorders serve Jibri's HTTP API.
-    #[arg(long, value_name = "PORT", env = "JIBRI_HEALTH_PORT", default_value_t = crate::clients::recorder::PORT)]
+    #[arg(long, value_name = "PORT", env = "JIBRI_HEALTH_PORT", default_value_t = controller_kubernetes::clients::recorder::PORT)]
     pub recorder_port: u16,
     /// Interval in seconds at which adopted recorders are polled.
     #[arg(long, value_name = "SECONDS", env = "SWEEP_INTERVAL", default_value_t = 30,

@@ -8,16 +8,16 @@ use controller_objects::checks::{
     scaling::{self, GroupSettings},
 };
 use controller_plan::scaling::GroupModel;
+use controller_rest::{
+    edit,
+    group::{Fallbacks, ScalingGroup},
+    refusal::{Problem, Refusal},
+};
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
 pub(crate) use self::file::parse_file;
-use crate::rest::{
-    edit,
-    group::{Fallbacks, ScalingGroup},
-    refusal::{Problem, Refusal},
-};
 
 /// Maximum length of a group's name, in bytes.
 pub(crate) const MAX_NAME_LEN: usize = 128;

@@ -3,20 +3,18 @@
 use std::collections::BTreeMap;
 
 use controller_api::GroupStatus;
+use controller_kubernetes::rest::instance::SidecarState;
 use controller_plan::{
     machines::{GroupState, Machine, Observed, Phase, Snapshot, Summary, Timeouts},
     scaling::write_state,
 };
+use controller_rest::audit::{self, Entry, Item};
 use jiff::{SignedDuration, Timestamp};
 use serde::{Deserialize, Serialize};
 
 use super::{
     cloud::{Launch, Target},
     definition::{Definition, GroupDefaults},
-};
-use crate::{
-    audit::{self, Entry, Item},
-    rest::instance::SidecarState,
 };
 
 /// Version of the format of a group's file. It increases only if an older release would misread the file.

@@ -4,10 +4,9 @@ use std::collections::BTreeMap;
 
 use common::metrics::{counter, counters, float_gauge, float_gauges};
 use controller_api::GroupKind;
+use controller_rest::metrics::{GroupSample, RestMetrics, ScalingCounters, ScalingCounts, warning_counters};
 use parking_lot::Mutex;
 use prometheus::{Encoder, Gauge, GaugeVec, IntCounter, IntCounterVec, Registry, TextEncoder};
-
-use crate::metrics::{GroupSample, RestMetrics, ScalingCounters, ScalingCounts, warning_counters};
 
 /// Values of the `reason` label of the warning counter. The Kubernetes controller uses the same values, so that the
 /// same alerts work for pods and machines.

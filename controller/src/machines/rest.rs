@@ -1,4 +1,4 @@
-//! The backend of the REST API for machines. The routes themselves are shared with Kubernetes ([`crate::rest`]).
+//! The backend of the REST API for machines. The routes themselves are shared with Kubernetes ([`controller_rest`]).
 
 mod instances;
 mod sidecar;
@@ -15,6 +15,15 @@ use std::{
 
 use axum::Router;
 use controller_plan::machines::Phase;
+use controller_rest::{
+    audit::{Entry, Item},
+    auth::{Caller, Guard, SidecarAccess},
+    backend::{Backend, Edit, InstanceState, Pending, Platform, SidecarMessage, SidecarReply},
+    group::ScalingGroup,
+    metrics::RestMetrics,
+    refusal::{Problem, Refusal},
+    report::iso,
+};
 use futures_util::future::{BoxFuture, ready};
 use jiff::Timestamp;
 use serde_json::Value;
@@ -24,17 +33,6 @@ use super::{
     group::Group,
     groups::{Error, Groups},
 };
-use crate::{
-    audit::{Entry, Item},
-    metrics::RestMetrics,
-    rest::{
-        auth::{Caller, Guard, SidecarAccess},
-        backend::{Backend, Edit, InstanceState, Pending, Platform, SidecarMessage, SidecarReply},
-        group::ScalingGroup,
-        refusal::{Problem, Refusal},
-        report::iso,
-    },
-};
 
 /// Returns the routes of the REST API. `/health` returns 503 once `shutting_down` is set.
 pub(crate) fn routes(
@@ -43,7 +41,7 @@ pub(crate) fn routes(
     access: SidecarAccess,
     shutting_down: Arc<AtomicBool>,
 ) -> Router {
-    crate::rest::routes(Arc::new(MachineBackend { groups, guard, access, shutting_down }))
+    controller_rest::routes(Arc::new(MachineBackend { groups, guard, access, shutting_down }))
 }
 
 struct MachineBackend {

@@ -2,12 +2,10 @@
 
 use controller_api::GroupKind;
 use controller_plan::machines::Phase;
+use controller_rest::metrics::GroupSample;
 
 use super::{bridges::Bridge, groups::Groups};
-use crate::{
-    machines::metrics::{MachineGroupSample, MachinesSample},
-    metrics::GroupSample,
-};
+use crate::machines::metrics::{MachineGroupSample, MachinesSample};
 
 impl Groups {
     /// Returns the number of machines that count towards `--max-machines`.

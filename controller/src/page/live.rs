@@ -8,6 +8,7 @@ use axum::{
     response::{IntoResponse, Response},
 };
 use common::status_page::{MAX_VIEWERS, Trends, Viewers};
+use controller_kubernetes::lease;
 use jiff::Timestamp;
 use parking_lot::{Mutex, MutexGuard};
 use serde_json::{Value, json};
@@ -17,7 +18,6 @@ use tokio::{
 };
 
 use super::{Source, changes::EventLog, view::PageView};
-use crate::lease;
 
 /// Interval at which the view is rebuilt.
 const REFRESH_INTERVAL: Duration = Duration::from_secs(2);

@@ -3,13 +3,12 @@
 use std::collections::BTreeMap;
 
 use controller_api::{DRAIN_REASON, GroupKind, GroupStatus, JitsiShard, JitsiStatus};
+use controller_kubernetes::{metrics::LoadSample, rest::instance::Instance};
 use controller_plan::report::{Busy, Report};
 use jiff::Timestamp;
 use k8s_openapi::api::core::v1::Pod;
 use kube::ResourceExt;
 use serde::Serialize;
-
-use crate::{metrics::LoadSample, rest::instance::Instance};
 
 /// Maximum number of instances to list. The rest are only counted.
 const MAX_INSTANCES: usize = 1000;

@@ -4,6 +4,17 @@ use std::{fmt::Debug, future::ready, pin::pin, sync::Arc, time::Duration};
 
 use common::error::error_chain;
 use controller_api::{Jitsi, JitsiShard, Phase};
+use controller_kubernetes::{
+    apply::scoped,
+    kube_client::{
+        cache::WatchCache,
+        pass,
+        watch::{RetryDelay, is_expired},
+    },
+    lease::Leadership,
+    metrics::ShardSample,
+    reconcile::{self, Context, Error, Kind},
+};
 use controller_plan::Note;
 use futures_util::{FutureExt, StreamExt, future::FusedFuture};
 use k8s_openapi::api::core::v1::ObjectReference;
@@ -27,17 +38,6 @@ use tracing::Instrument;
 use super::{
     signalled,
     watches::{Trigger, Watches},
-};
-use crate::{
-    apply::scoped,
-    kube_client::{
-        cache::WatchCache,
-        pass,
-        watch::{RetryDelay, is_expired},
-    },
-    lease::Leadership,
-    metrics::ShardSample,
-    reconcile::{self, Context, Error, Kind},
 };
 
 /// Debounce delay that merges a burst of changes into one reconcile. A rollout produces about a dozen changes.

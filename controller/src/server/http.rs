@@ -10,10 +10,11 @@ use axum::{
     routing::get,
 };
 use common::http_server::{Limits, Server};
+use controller_kubernetes::{lease, metrics::Metrics};
 use tokio::net::TcpListener;
 
 use super::supervisor::Supervisor;
-use crate::{lease, metrics::Metrics, page};
+use crate::page;
 
 /// Limits that keep connection slots available for the kubelet's probes, which time out after 5 seconds. Keep-alive is
 /// disabled, so a client holds a slot for one request only. The status page's event streams hold a slot for minutes,

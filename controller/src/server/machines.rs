@@ -10,16 +10,14 @@ use std::{
 
 use anyhow::Context as _;
 use axum::{Router, routing::get};
+use controller_rest as rest;
+use controller_rest::auth::{Guard, SidecarAccess};
 use tokio::sync::watch;
 
 use super::{http, signalled, supervisor::Supervisor};
 use crate::{
     machines::{self, Groups},
     page,
-    rest::{
-        self,
-        auth::{Guard, SidecarAccess},
-    },
 };
 
 /// Settings of the servers.

@@ -3,6 +3,7 @@
 
 use std::time::Duration;
 
+use controller_kubernetes::apply::read;
 use controller_objects::webhook::Webhook;
 use k8s_openapi::{ByteString, api::core::v1::Secret};
 use kube::{
@@ -13,7 +14,6 @@ use rand::RngExt;
 use tokio::{sync::oneshot, task::JoinHandle};
 
 use super::supervisor::Supervisor;
-use crate::apply::read;
 
 /// Name of the Secret's data entry.
 const KEY: &str = "key";
@@ -64,7 +64,7 @@ async fn retry_key(api: &Api<Secret>, name: &str) -> Vec<u8> {
     }
 }
 
-async fn key(api: &Api<Secret>, name: &str) -> Result<Option<Vec<u8>>, crate::apply::Error> {
+async fn key(api: &Api<Secret>, name: &str) -> Result<Option<Vec<u8>>, controller_kubernetes::apply::Error> {
     let of = |secret: Secret| secret.data.and_then(|mut data| data.remove(KEY)).map(|bytes| bytes.0);
     if let Some(existing) = read("get the webhook Secret", api.get_opt(name)).await? {
         return Ok(of(existing).filter(|key| key.len() >= 16));

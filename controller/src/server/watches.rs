@@ -4,6 +4,11 @@ use std::{fmt::Debug, time::Duration};
 
 use common::{backoff::Backoff, error::error_chain};
 use controller_api::{JITSI_LABEL, Jitsi, JitsiShard, SHARD_LABEL};
+use controller_kubernetes::{
+    apply::{self, ownership, scoped},
+    kube_client::cache::{WatchCache, plural},
+    reconcile::Context,
+};
 use controller_objects::{build, validate};
 use futures_util::{FutureExt, Stream, future::join_all, stream};
 use k8s_openapi::api::core::v1::{ConfigMap, Node, Pod, Secret};
@@ -19,12 +24,6 @@ use kube::{
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 use tokio::{sync::mpsc, time::Instant};
-
-use crate::{
-    apply::{self, ownership, scoped},
-    kube_client::cache::{WatchCache, plural},
-    reconcile::Context,
-};
 
 /// Initial and maximum delay before a failed watch lists its objects again. During the delay, reads of these objects
 /// bypass the cache.

@@ -92,9 +92,7 @@ fn revision(model: &ShardModel, reference: &Reference) -> i64 {
 
 /// A Secret or ConfigMap from which login variables take their values.
 pub struct Source {
-    #[doc(hidden)]
     pub is_secret: bool,
-    #[doc(hidden)]
     pub name: String,
     /// The keys that are read. `None` stands for all keys.
     keys: BTreeSet<Option<String>>,
@@ -126,13 +124,11 @@ pub fn sources(model: &ShardModel) -> Vec<Source> {
 }
 
 impl Source {
-    #[doc(hidden)]
     pub fn copy_name(&self, model: &ShardModel) -> String {
         format!("{}-{COMPONENT}-{:.8}", model.name, checksum(&(self.is_secret, &self.name)))
     }
 
     /// Returns whether `copy`, which may be another shard's, has the values of this revision of the source.
-    #[doc(hidden)]
     pub fn is_copied_in(&self, copy: &Secret) -> bool {
         copy.annotations().get(SOURCE) == Some(&self.checksum)
     }
@@ -142,7 +138,6 @@ impl Source {
     }
 
     /// Returns the `current` data of the source, with the login values replaced by the `copied` ones.
-    #[doc(hidden)]
     pub fn restore(&self, copied: &Data, mut current: Data) -> Data {
         current.retain(|key, _| !self.has_key(key));
         current.extend(copied.clone());
@@ -150,7 +145,6 @@ impl Source {
     }
 
     /// Builds the shard's copy from the source's data.
-    #[doc(hidden)]
     pub fn copy(&self, model: &ShardModel, mut data: Data) -> Object {
         data.retain(|key, _| self.has_key(key));
 
@@ -160,7 +154,6 @@ impl Source {
     }
 
     /// Returns whether a container reads a login variable from the source itself.
-    #[doc(hidden)]
     pub fn is_read_by(&self, container: &Container) -> bool {
         let mut redirected = container.clone();
         self.redirect(&mut redirected, "");
@@ -168,7 +161,6 @@ impl Source {
     }
 
     /// Makes a container read its login variables from the Secret `copy` instead of the source.
-    #[doc(hidden)]
     pub fn redirect(&self, container: &mut Container, copy: &str) {
         for variable in container.env.iter_mut().flatten().filter(|variable| is_login_variable(&variable.name)) {
             if let Some((key, optional)) = self.key_of(variable) {

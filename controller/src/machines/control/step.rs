@@ -8,17 +8,14 @@ use controller_plan::{
     machines::{self, Event, Input, Plan, Provider, Reason, Summary},
     scaling::GroupModel,
 };
+use controller_rest::{audit::Entry, metrics::ScalingCounts};
 use jiff::{SignedDuration, Timestamp};
 use rand::{RngExt, rngs::StdRng};
 
-use crate::{
-    audit::Entry,
-    machines::{
-        cloud::{Capabilities, Cloud, Launch, Target},
-        group::{Group, IDENTITY_ADVICE, StoredGroup, target},
-        groups::Groups,
-    },
-    metrics::ScalingCounts,
+use crate::machines::{
+    cloud::{Capabilities, Cloud, Launch, Target},
+    group::{Group, IDENTITY_ADVICE, StoredGroup, target},
+    groups::Groups,
 };
 
 /// Number of random characters in a machine's name. A launch whose response is lost is recognised by that name.

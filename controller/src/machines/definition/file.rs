@@ -3,10 +3,10 @@
 use std::collections::BTreeMap;
 
 use common::text;
+use controller_rest::refusal::{Problem, Refusal};
 use serde_json::{Value, value::RawValue};
 
 use super::{Definition, GroupDefaults, MAX_GROUPS, MAX_NAME_LEN};
-use crate::rest::refusal::{Problem, Refusal};
 
 /// Maximum number of errors in one message.
 const MAX_ERRORS: usize = 20;

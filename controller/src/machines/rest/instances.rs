@@ -1,12 +1,10 @@
 //! Describes a group's machines for the group report and the instance audit. No I/O.
 
 use controller_plan::machines::{Machine, Phase, Power, Reason};
+use controller_rest::backend::InstanceState;
 use jiff::Timestamp;
 
-use crate::{
-    machines::{group::Group, groups::Settings},
-    rest::backend::InstanceState,
-};
+use crate::machines::{group::Group, groups::Settings};
 
 /// The `cloud_status` of a machine that is missing from the provider's list. jitsi-autoscaler uses the same value.
 const UNLISTED: &str = "unknown";

@@ -6,22 +6,20 @@
 
 use std::sync::Arc;
 
+use controller_kubernetes::rest::instance::SidecarState;
 use controller_plan::machines::{Identity, Origin};
+use controller_rest::{
+    audit::Entry,
+    backend::{SidecarMessage, SidecarReply},
+    metrics::SidecarOutcome,
+    sidecar::report::{Details, StatsReport},
+    wire::Command,
+};
 use jiff::Timestamp;
 
-use crate::{
-    audit::Entry,
-    machines::{
-        group::{Group, IDENTITY_ADVICE},
-        groups::{Error, Groups, Settings, Shared},
-    },
-    metrics::SidecarOutcome,
-    rest::{
-        backend::{SidecarMessage, SidecarReply},
-        instance::SidecarState,
-        sidecar::report::{Details, StatsReport},
-        wire::Command,
-    },
+use crate::machines::{
+    group::{Group, IDENTITY_ADVICE},
+    groups::{Error, Groups, Settings, Shared},
 };
 
 /// The group to which jitsi-autoscaler assigns a sidecar that names none.

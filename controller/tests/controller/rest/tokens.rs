@@ -1,5 +1,4 @@
-//! Authentication of the REST API. `src/jwt/tests.rs` covers token validation, and `src/rest/auth/keys/tests.rs` the
-//! key cache.
+//! Authentication of the REST API. Unit tests cover the validation of tokens and the key cache.
 
 use std::{
     sync::{
@@ -35,14 +34,7 @@ const PEM: &str = include_str!("../../data/jwt/signer.pub.pem");
 pub(crate) fn sign(key: &str, kid: &str, claims: &Value) -> String {
     let file = format!("{}/tests/data/jwt/{key}.pem", env!("CARGO_MANIFEST_DIR"));
     let pem = std::fs::read_to_string(file).unwrap();
-    let body: String = pem.lines().filter(|line| !line.starts_with("-----")).collect();
-    let key = aws_lc_rs::signature::RsaKeyPair::from_pkcs8(&STANDARD.decode(body).unwrap()).unwrap();
-    let encode = |value: &Value| URL_SAFE_NO_PAD.encode(value.to_string());
-    let text = format!("{}.{}", encode(&json!({"alg": "RS256", "kid": kid})), encode(claims));
-    let mut signature = vec![0; key.public_modulus_len()];
-    let random = aws_lc_rs::rand::SystemRandom::new();
-    key.sign(&aws_lc_rs::signature::RSA_PKCS1_SHA256, &random, text.as_bytes(), &mut signature).unwrap();
-    format!("{text}.{}", URL_SAFE_NO_PAD.encode(signature))
+    testkit::jwt::sign(&pem, &json!({"alg": "RS256", "kid": kid}), claims)
 }
 
 fn rules() -> Rules {

@@ -4,14 +4,11 @@
 //! that were `absent`. The fields of the group and of its instance are merged into one object.
 
 use controller_api::{PROTECTED_UNTIL, RECONFIGURE_REQUESTED, REPORT, SHUTDOWN_REQUESTED};
+use controller_kubernetes::rest::instance::{Instance, SIDECAR, SidecarState};
 use controller_plan::machines::{List, Listed, Power};
+use controller_rest::{report::group_report, sidecar::report::StatsReport};
 
 use super::*;
-use crate::rest::{
-    instance::{Instance, SIDECAR, SidecarState},
-    report::group_report,
-    sidecar::report::StatsReport,
-};
 
 const LATER: &str = "2027-01-15T09:00:00Z";
 

@@ -1,16 +1,14 @@
 //! Tests of the routes for sidecars.
 
 use controller_objects::jwt::Rules;
+use controller_rest::{
+    auth::{Keys, SidecarArgs},
+    sidecar::report::Details,
+};
 use testkit::jwt::sign;
 
 use super::*;
-use crate::{
-    machines::rest::sidecar::MAX_EXTRA_SIDECARS,
-    rest::{
-        auth::{Keys, SidecarArgs},
-        sidecar::report::Details,
-    },
-};
+use crate::machines::rest::sidecar::MAX_EXTRA_SIDECARS;
 
 const STATUS: &str = "POST /sidecar/status";
 const RECONFIGURE: &str = "POST /groups/bridges/actions/reconfigure-instances";

@@ -1,0 +1,52 @@
+//! The reconcilers. Each handles one resource at a time: read, validate, plan, apply, and update the status.
+
+mod cache;
+mod context;
+mod disruption;
+mod error;
+mod groups;
+mod in_force;
+mod jicofo_poller;
+mod jitsi;
+mod malformed;
+mod nodes;
+mod recordings;
+mod refusal;
+mod refused_shards;
+mod requeue;
+mod retained;
+mod shard;
+mod status;
+mod stored_state;
+mod triggers;
+
+use controller_api::{Jitsi, JitsiShard};
+
+pub use self::{
+    cache::LeaderCache,
+    context::Context,
+    error::Error,
+    groups::reconcile as reconcile_fleet,
+    jitsi::reconcile as reconcile_jitsi,
+    requeue::retry_after,
+    shard::{reconcile as reconcile_shard, release_shards_if_terminating},
+    triggers::{changed_shards, reconcile_triggers},
+};
+
+/// Provides the name of a resource kind, for metric labels.
+pub trait Kind {
+    /// Name of the kind.
+    const NAME: &'static str;
+}
+
+impl Kind for Jitsi {
+    const NAME: &'static str = "Jitsi";
+}
+
+impl Kind for JitsiShard {
+    const NAME: &'static str = "JitsiShard";
+}
+
+// Aliases that keep the names from earlier releases available.
+#[doc(hidden)]
+pub use self::{LeaderCache as FleetMemory, reconcile_triggers as news, release_shards_if_terminating as let_go};

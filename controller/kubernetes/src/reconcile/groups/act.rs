@@ -1,0 +1,398 @@
+//! Executes a group's plan action by action. Every write requires leadership.
+//!
+//! A pod's new state is stored in its annotations before the pod receives a command. If an action fails, the remaining
+//! actions for the same pod are left to the next reconcile, which plans from the pod's actual state. Actions for other
+//! pods continue.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use controller_api::{GroupKind, JITSI_LABEL, SERVES, SHARD_LABEL, STATE_LABEL};
+use controller_objects::build::{self, InstanceSettings};
+use controller_plan::{
+    Note,
+    bridges::{Action, BridgeDrainState, NODE_DRAIN_BLOCKED},
+};
+use controller_rest::audit::Entry;
+use k8s_openapi::api::core::v1::Pod;
+use kube::{
+    Api, Resource, ResourceExt,
+    api::{DeleteParams, ListParams, Patch, Preconditions},
+};
+use serde_json::{Value, json};
+
+use super::{
+    bridges,
+    context::GroupContext,
+    group::{Group, GroupPlan, Member},
+    pod_state,
+};
+use crate::{
+    apply::{self, MANAGER, creating, patching, read, write},
+    audit,
+    kube_client::pass,
+    observe::{PodView, placement::has_no_other_node},
+    reconcile::Error,
+};
+
+/// Executor of one group's plan.
+struct PlanExecutor<'a> {
+    ctx: &'a GroupContext<'a>,
+    group: &'a Group<'a>,
+    api: Api<Pod>,
+    members: BTreeMap<String, &'a Member<'a>>,
+    /// New resourceVersions of the pods that were patched during this reconcile.
+    versions: BTreeMap<String, String>,
+    notes: Vec<Note>,
+}
+
+/// Executes a group's plan.
+///
+/// # Errors
+/// Returns the first error. Actions that do not depend on the failed action are still executed.
+pub(super) async fn execute(
+    ctx: &GroupContext<'_>,
+    group: &Group<'_>,
+    group_plan: &GroupPlan<'_>,
+) -> Result<(), Error> {
+    let namespace = ctx.shard.namespace().unwrap_or_default();
+    let mut executor = PlanExecutor {
+        ctx,
+        group,
+        api: Api::namespaced(ctx.context.client.clone(), &namespace),
+        members: group_plan.members.iter().map(|member| (member.bridge.name.clone(), member)).collect(),
+        versions: BTreeMap::new(),
+        notes: group_plan.notes.clone(),
+    };
+
+    if !group_plan.plan.actions.is_empty() {
+        pass::restart_if_cached().await;
+    }
+
+    let mut first_error: Option<Error> = None;
+    let mut skipped = BTreeSet::new();
+    for action in &group_plan.plan.actions {
+        if action.name().is_some_and(|name| skipped.contains(name)) {
+            continue;
+        }
+
+        if let Err(error) = executor.act(action).await {
+            if is_leadership_lost(&error) {
+                return Err(error);
+            }
+            common::debug!(%error, ?action, "action failed, deferring to the next reconcile");
+            skipped.extend(action.name().map(str::to_owned));
+            first_error = first_error.or(Some(error));
+        }
+    }
+
+    let entries = audit_entries(group_plan, &skipped);
+    audit::record(ctx.context.audit_handles(), ctx.shard, group.kind, ctx.now, &entries).await;
+
+    let deleted = group_plan.plan.actions.iter().filter(|action| matches!(action, Action::Delete { .. }));
+    skipped.extend(deleted.filter_map(|action| action.name().map(str::to_owned)));
+
+    let fleet = &ctx.context.fleet;
+    let is_blocked = group_plan.plan.lasting.iter().any(|note| note.reason == NODE_DRAIN_BLOCKED)
+        || ctx.refusal(group.kind).is_some();
+    // Without another node, the drain cannot finish, and an eviction would only keep people from meeting.
+    let should_wait = !is_blocked || has_no_other_node(ctx.pods);
+    let is_replaceable = group.scaling.launch && should_wait && !fleet.nodes.is_forbidden(ctx.now);
+
+    for member in group_plan.members.iter().filter(|member| !skipped.contains(&member.bridge.name)) {
+        if let Err(error) = executor.publish_state(member, is_replaceable).await {
+            if is_leadership_lost(&error) {
+                return Err(error);
+            }
+            first_error = first_error.or(Some(error));
+        }
+    }
+
+    let notes = std::mem::take(&mut executor.notes);
+    ctx.context.events.publish(&ctx.shard.object_ref(&()), &notes).await;
+    first_error.map_or(Ok(()), Err)
+}
+
+/// Returns the audit entries of one reconcile: a change of the desired count, and the instances that were created,
+/// retired and deleted.
+fn audit_entries(group_plan: &GroupPlan<'_>, skipped: &BTreeSet<String>) -> Vec<Entry> {
+    let mut created = Vec::new();
+    let mut retired = Vec::new();
+    let mut ended = Vec::new();
+
+    for action in &group_plan.plan.actions {
+        match action {
+            Action::Create { name, .. } if !skipped.contains(name) => created.push(name.clone()),
+            Action::Remember { name, memory, .. } if !skipped.contains(name) && memory.drain_since.is_some() => {
+                let before = group_plan.members.iter().find(|member| member.bridge.name == *name);
+                if before.is_some_and(|member| member.bridge.memory.drain_since.is_none()) {
+                    retired.push(name.clone());
+                }
+            }
+            Action::Delete { name, .. } if !skipped.contains(name) => ended.push(name.clone()),
+            _ => {}
+        }
+    }
+
+    let count = group_plan.status.count;
+    let desired = group_plan.status.desired;
+    let mut entries: Vec<_> = group_plan.scaled.clone().into_iter().collect();
+    if !created.is_empty() {
+        entries.push(Entry::Launched { instances: created, count, desired });
+    }
+    if !retired.is_empty() {
+        entries.push(Entry::Retired { instances: retired, count, desired });
+    }
+    if !ended.is_empty() {
+        entries.push(Entry::Ended { instances: ended });
+    }
+    entries
+}
+
+/// Returns the Jicofo addresses of this shard and of the other shards that the bridge serves.
+fn jicofo_addresses(pods: &[Pod], shard: &str, serves: &str) -> Vec<String> {
+    let served = |of: &str| of == shard || serves.split(',').any(|other| other == of);
+    let jicofos = pods.iter().map(PodView).filter(|pod| pod.component() == Some("jicofo"));
+    let jicofos = jicofos.filter(|pod| served(pod.label(SHARD_LABEL).unwrap_or_default()));
+    jicofos.filter_map(PodView::running_address).map(str::to_owned).collect()
+}
+
+/// Requests that all participants be moved off the bridge. The request goes to the Jicofo of every shard that uses
+/// the bridge. A failure is harmless: the drain then lasts until the participants leave or the drain deadline
+/// passes.
+pub(super) async fn move_participants(ctx: &GroupContext<'_>, pod: &Pod) -> Result<(), Error> {
+    pass::restart_if_cached().await;
+
+    let name = &pod.name_any();
+    // The bridge has the same address in the brewery (the MUC in which Jicofo discovers bridges) on every XMPP server
+    // that it connects to, so one address works for every Jicofo.
+    let address = build::brewery_address(ctx.model, name);
+    let serves = PodView(pod).annotation(SERVES);
+    let ips = match (serves, &ctx.model.jitsi) {
+        (Some(serves), Some(jitsi)) => {
+            let selector = format!("{JITSI_LABEL}={jitsi},app.kubernetes.io/component=jicofo");
+            let params = ListParams::default().labels(&selector);
+            let api = Api::namespaced(ctx.context.client.clone(), &pod.namespace().unwrap_or_default());
+            let pods: Vec<Pod> = read("list the Jicofo pods", api.list(&params)).await?.items;
+            jicofo_addresses(&pods, &ctx.model.name, serves)
+        }
+        _ => jicofo_addresses(ctx.pods, &ctx.model.name, ""),
+    };
+
+    for ip in ips {
+        let request = ctx.context.media.move_all(&ip, &address);
+        let what = format!("move participants off {name}");
+        match apply::command_pod(&ctx.context.leadership, &what, request).await? {
+            Ok(number) => common::info!(pod = name, number, "moving participants off the bridge"),
+            Err(why) => {
+                let note =
+                    Note::warning("MoveFailed", format!("Jicofo failed to move the participants off {name}: {why}."));
+                ctx.context.events.publish(&ctx.shard.object_ref(&()), &[note]).await;
+            }
+        }
+    }
+    Ok(())
+}
+
+fn is_leadership_lost(error: &Error) -> bool {
+    matches!(error, Error::Apply(error) if error.is_lost())
+}
+
+impl PlanExecutor<'_> {
+    async fn act(&mut self, action: &Action) -> Result<(), Error> {
+        let pod_client = &*self.ctx.context.media;
+        let is_jigasi = self.group.kind == GroupKind::Jigasi;
+
+        match action {
+            Action::Create { name, port, attempt, protected_until } => {
+                let settings = InstanceSettings {
+                    name: name.clone(),
+                    port: port.map(|port| port.number),
+                    shared_port: port.is_some_and(|port| port.shared),
+                    serves: self.group.serves.clone(),
+                    balancer: self.group.balancer.clone(),
+                    attempt: *attempt,
+                    protected_until: *protected_until,
+                };
+                self.create(settings).await
+            }
+            Action::Remember { name, uid, memory } => {
+                let mut memory = memory.clone();
+                if is_jigasi {
+                    // Jigasi has no drain mode, so draining it means shutting it down.
+                    memory.shutdown_since = memory.shutdown_since.or(memory.drain_since);
+                }
+                self.store_drain_state(name, uid, &memory).await
+            }
+            // Jigasi has only a shutdown command, which cannot be reverted.
+            Action::Drain { name } | Action::Shutdown { name } if is_jigasi => {
+                let ip = self.address(name)?;
+                self.send_command(name, "shutdown", pod_client.stop_gateway(&ip)).await
+            }
+            Action::Undrain { .. } | Action::Move { .. } if is_jigasi => Ok(()),
+            Action::Drain { name } => {
+                let ip = self.address(name)?;
+                self.send_command(name, "drain", pod_client.drain(&ip, true)).await
+            }
+            Action::Undrain { name } => {
+                let ip = self.address(name)?;
+                self.send_command(name, "undrain", pod_client.drain(&ip, false)).await
+            }
+            Action::Shutdown { name } => {
+                let ip = self.address(name)?;
+                self.send_command(name, "shutdown", pod_client.shutdown(&ip)).await
+            }
+            Action::Move { name } => match self.members.get(name) {
+                Some(member) => move_participants(self.ctx, member.pod).await,
+                None => Ok(()),
+            },
+            Action::Delete { name, uid, grace } => self.delete(name, uid, *grace).await,
+            Action::Note { note, .. } => {
+                self.notes.push(note.clone());
+                Ok(())
+            }
+        }
+    }
+
+    fn address(&self, name: &str) -> Result<String, Error> {
+        let ip = self.members.get(name).and_then(|member| PodView(member.pod).running_address()).map(str::to_owned);
+        ip.ok_or_else(|| Error::Untold { pod: name.to_owned(), why: "the pod has no IP address".to_owned() })
+    }
+
+    /// Sends a command to a pod, and marks the pod's cached report as stale.
+    async fn send_command(
+        &self,
+        name: &str,
+        what: &str,
+        request: impl Future<Output = Result<(), String>>,
+    ) -> Result<(), Error> {
+        if let Some(member) = self.members.get(name) {
+            let shard = self.ctx.shard.metadata.uid.as_deref().unwrap_or_default();
+            self.ctx.context.fleet.invalidate_report(shard, self.group.kind, &member.bridge.uid);
+        }
+
+        common::info!(pod = name, what, "sending command to pod");
+        let what = format!("send {what} command to {name}");
+        let response = apply::command_pod(&self.ctx.context.leadership, &what, request).await?;
+        response.map_err(|why| Error::Untold { pod: name.to_owned(), why })
+    }
+
+    async fn create(&mut self, mut settings: InstanceSettings) -> Result<(), Error> {
+        let ctx = self.ctx;
+        let settled = self.ctx.env_current;
+        let mut port_lock = None;
+        let pod = match (self.group.kind, &ctx.model.gateways) {
+            (GroupKind::Jigasi, Some(gateways)) => build::jigasi_pod(ctx.model, gateways, &settings, settled),
+            (GroupKind::Jigasi, None) => return Ok(()),
+            _ => {
+                port_lock = bridges::prepare(ctx, &mut settings).await?;
+                build::bridge(ctx.model, &settings, settled)
+            }
+        };
+
+        let pod = build::passwords::read_from_copy(pod, ctx.model, ctx.passwords);
+        let params = creating(MANAGER);
+        let what = format!("create Pod {}", settings.name);
+
+        let created = match write(&ctx.context.leadership, &what, self.api.create(&params, &pod)).await {
+            Ok(created) => created,
+            // Another replica created the pod, or an earlier attempt succeeded and its response was lost.
+            Err(error) if error.is_already_exists() => return Ok(()),
+            Err(error) => return Err(error.into()),
+        };
+        drop(port_lock);
+
+        let reason = if self.group.kind == GroupKind::Jvb { "BridgeCreated" } else { "GatewayCreated" };
+        self.notes.push(Note::normal(reason, format!("Created pod {}.", settings.name)));
+        if self.group.kind == GroupKind::Jvb {
+            bridges::transfer_service_to_pod(ctx, &created).await?;
+        }
+        Ok(())
+    }
+
+    async fn store_drain_state(&mut self, name: &str, uid: &str, memory: &BridgeDrainState) -> Result<(), Error> {
+        self.patch(name, uid, json!({"annotations": pod_state::drain_annotations(memory)})).await
+    }
+
+    async fn publish_state(&mut self, member: &Member<'_>, is_replaceable: bool) -> Result<(), Error> {
+        let Member { pod, bridge, state, participants, polled_report } = member;
+        let protected = pod_state::is_protected(bridge, *state, *participants, is_replaceable);
+        let user_annotations = self.group.user_annotations;
+        let Some(metadata) =
+            pod_state::metadata_patch(pod, protected, *state, *participants, user_annotations, polled_report.as_ref())
+        else {
+            return Ok(());
+        };
+
+        // The state label also depends on other objects, such as the pod's node, and the patch's preconditions do not
+        // cover those. A change of the label must therefore be based on fresh reads, not on the watch cache.
+        if metadata["labels"].get(STATE_LABEL).is_some() {
+            pass::restart_if_cached().await;
+        }
+
+        let name = bridge.name.clone();
+        let uid = bridge.uid.clone();
+        self.patch(&name, &uid, metadata).await
+    }
+
+    /// Patches a pod's metadata. The patch fails if the pod's UID or resourceVersion has changed since this reconcile
+    /// last read or patched the pod.
+    async fn patch(&mut self, name: &str, uid: &str, mut metadata: Value) -> Result<(), Error> {
+        metadata["uid"] = json!(uid);
+        metadata["resourceVersion"] = json!(self.version(name));
+
+        let params = patching(MANAGER);
+        let patch = Patch::Merge(json!({"metadata": metadata}));
+        let patched = self.api.patch(name, &params, &patch);
+        match apply::write_report(&self.ctx.context.leadership, &format!("patch Pod {name}"), patched).await {
+            Ok(pod) => {
+                self.versions.extend(pod.resource_version().map(|version| (name.to_owned(), version)));
+                Ok(())
+            }
+            Err(error) => Err(error.into()),
+        }
+    }
+
+    fn version(&self, name: &str) -> Option<String> {
+        self.versions.get(name).cloned().or_else(|| self.members.get(name)?.pod.resource_version())
+    }
+
+    async fn delete(&self, name: &str, uid: &str, grace: u32) -> Result<(), Error> {
+        let params = DeleteParams {
+            grace_period_seconds: Some(grace),
+            preconditions: Some(Preconditions { uid: Some(uid.to_owned()), resource_version: self.version(name) }),
+            ..DeleteParams::background()
+        };
+
+        let deleted = self.api.delete(name, &params);
+        match write(&self.ctx.context.leadership, &format!("delete Pod {name}"), deleted).await {
+            Ok(_) => {
+                common::info!(pod = name, "deleted pod");
+                Ok(())
+            }
+            Err(error) if error.is_not_found() => Ok(()),
+            Err(error) => Err(error.into()),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn shared_bridge_uses_jicofo_of_every_served_shard() {
+        let pod = |shard: &str, component: &str, ip: &str| {
+            let labels = json!({SHARD_LABEL: shard, "app.kubernetes.io/component": component});
+            let pod = json!({"metadata": {"labels": labels}, "status": {"phase": "Running", "podIP": ip}});
+            serde_json::from_value(pod).unwrap()
+        };
+        let pods = [
+            pod("meet-0", "jicofo", "10.0.0.1"),
+            pod("meet-0", "jvb", "10.0.0.2"),
+            pod("meet-1", "jicofo", "10.0.0.3"),
+            pod("meet-10", "jicofo", "10.0.0.4"),
+        ];
+        assert_eq!(jicofo_addresses(&pods, "meet-0", "meet-1"), ["10.0.0.1", "10.0.0.3"]);
+        assert_eq!(jicofo_addresses(&pods, "meet-0", ""), ["10.0.0.1"]);
+    }
+}

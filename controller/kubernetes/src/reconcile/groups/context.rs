@@ -1,0 +1,103 @@
+//! The inputs of one reconcile of a shard's groups.
+
+use std::collections::BTreeMap;
+
+use controller_api::{GroupKind, GroupStatus, JitsiShard};
+use controller_objects::{build, validate::ShardModel};
+use controller_plan::scaling::GroupModel;
+use controller_rest::metrics::ScalingCounts;
+use jiff::Timestamp;
+use k8s_openapi::api::core::v1::{Pod, Secret};
+use kube::ResourceExt;
+
+use crate::{
+    observe::PodView,
+    reconcile::{Context, nodes::NodeState},
+};
+
+/// Context shared by all groups of a shard during one reconcile.
+pub(super) struct GroupContext<'a> {
+    pub(super) context: &'a Context,
+    pub(super) shard: &'a JitsiShard,
+    pub(super) model: &'a ShardModel,
+    /// The shard's pods, including those of its workloads.
+    pub(super) pods: &'a [Pod],
+    /// The pods of an earlier shard with the same name.
+    pub(super) left_over: &'a [Pod],
+    /// The nodes of `pods`. They are read once, because polls take time. Otherwise, a failed node could count as
+    /// working for Prosody but not for a recorder, and a lost shard would get new pods.
+    pub(super) nodes: &'a BTreeMap<String, NodeState>,
+    /// The shared environment as it is in the cluster.
+    pub(super) env: &'a BTreeMap<String, String>,
+    /// Whether the shared environment ConfigMap, which pods read at startup, matches the model. It does not match while
+    /// its update is deferred to protect conferences. New pods then load the old environment, so they must not be
+    /// annotated with the desired revision.
+    pub(super) env_current: bool,
+    /// The passwords that the shard's Prosody uses, if they come from `existingSecret`.
+    pub(super) passwords: Option<&'a Secret>,
+    pub(super) now: Timestamp,
+}
+
+impl<'a> GroupContext<'a> {
+    /// Returns the status of a group from before this reconcile.
+    pub(super) fn previous_status(&self, kind: GroupKind) -> Option<&'a GroupStatus> {
+        self.shard.status.as_ref()?.groups.iter().find(|group| group.kind == kind)
+    }
+
+    /// Returns why the API server refused the group's latest write.
+    pub(super) fn refusal(&self, kind: GroupKind) -> Option<String> {
+        self.context.fleet.refusals.get(self.shard.metadata.uid.as_deref()?, kind)
+    }
+
+    /// Returns whether the group has not started, and the shard still runs with an environment from before the group
+    /// was enabled. Prosody and Jicofo could not use its pods, which would only be replaced later.
+    pub(super) fn awaits_env(&self, kind: GroupKind) -> bool {
+        let has_started = self.previous_status(kind).is_some() || self.pods_of(kind).next().is_some();
+        if has_started || self.env_current {
+            return false;
+        }
+
+        build::enabling_variable(kind).is_some_and(|name| !self.env.contains_key(name))
+    }
+
+    /// Increments the metric for a group's transitions between schedule periods. Call this after the transition has
+    /// been stored in the status.
+    pub(super) fn count_schedule_transition(&self, kind: GroupKind) {
+        let namespace = self.shard.namespace().unwrap_or_default();
+        let name = self.shard.name_any();
+        self.context.metrics.moved(&namespace, &name, kind, ScalingCounts { edges: 1, ..ScalingCounts::default() });
+    }
+
+    /// Returns the group's pods that the shard controls directly. Pods of a Deployment or DaemonSet are excluded.
+    pub(super) fn pods_of(&self, kind: GroupKind) -> impl Iterator<Item = &'a Pod> + use<'a> {
+        let pods = self.pods;
+        let shard = self.shard;
+        let uid = shard.metadata.uid.as_deref().unwrap_or_default();
+
+        pods.iter().filter(move |pod| {
+            PodView(pod).component() == Some(kind.as_str())
+                && pod.owner_references().iter().any(|owner| owner.controller == Some(true) && owner.uid == uid)
+        })
+    }
+
+    /// Renames each planned pod whose name is in use by a pod outside the group. Such a pod can belong to a deleted
+    /// shard of the same name, because a terminating pod can outlive its shard by hours.
+    pub(super) fn avoid_taken_names<'b>(&self, kind: GroupKind, planned: impl Iterator<Item = &'b mut String>) {
+        let planned: Vec<_> = planned.collect();
+        let existing: Vec<_> = self.pods.iter().chain(self.left_over).map(ResourceExt::name_any).collect();
+        let used: Vec<String> = planned.iter().map(|name| (*name).clone()).chain(existing.clone()).collect();
+
+        let prefix = build::name(&self.model.name, kind.into());
+        let free = (0..=used.len()).map(|ordinal| format!("{prefix}-{ordinal}")).filter(|name| !used.contains(name));
+
+        let is_taken =
+            |name: &&mut String| existing.contains(name) && self.pods_of(kind).all(|pod| pod.name_any() != **name);
+        planned.into_iter().filter(is_taken).zip(free).for_each(|(name, free)| *name = free);
+    }
+
+    /// Returns the end of the scale-down protection for a pod that is created now, if an operator requested protection.
+    pub(super) fn protect_until(&self, group_model: &GroupModel) -> Option<Timestamp> {
+        group_model.protect_launches_until.filter(|until| *until > self.now)?;
+        self.now.checked_add(group_model.protected).ok()
+    }
+}

@@ -1,0 +1,263 @@
+//! Executes a recorder group's plan. A failed action is retried in the next reconcile and does not block the other
+//! actions.
+
+use std::collections::BTreeMap;
+
+use controller_objects::{
+    build::{self, RecorderSettings},
+    components::jibri::disk,
+};
+use controller_plan::{
+    Note,
+    recorders::{Action, DeleteReason, Recorder, crashed_event, deletion_event, isolated_event, mark},
+    report::Busy,
+};
+use controller_rest::audit::Entry;
+use futures_util::{StreamExt, stream};
+use k8s_openapi::api::core::v1::Pod;
+use kube::{
+    Api, Resource, ResourceExt,
+    api::{DeleteParams, Patch, Preconditions},
+};
+
+use super::{RecorderPlan, by_uid};
+use crate::{
+    apply::{self, creating, patching, read, write},
+    audit,
+    clients::recorder::PORT,
+    observe::{PodView, recorder::label},
+    reconcile::{
+        Error,
+        groups::{context::GroupContext, status::MANAGER},
+    },
+};
+
+/// Maximum number of pods that are patched concurrently.
+const MAX_CONCURRENT_PATCHES: usize = 8;
+
+/// Executes the plan: first updates labels and annotations, then deletes pods, then creates pods.
+///
+/// # Errors
+/// Returns the first error. Actions that do not depend on the failed action are still executed.
+pub(in crate::reconcile::groups) async fn execute(
+    ctx: &GroupContext<'_>,
+    recorder_plan: RecorderPlan,
+) -> Result<(), Error> {
+    let RecorderPlan { kind, found, actions, mut notes, tally, desired, scaled, .. } = recorder_plan;
+    let api: Api<Pod> = Api::namespaced(ctx.context.client.clone(), &ctx.model.namespace);
+
+    let mut marks = Vec::new();
+    let mut deletes = Vec::new();
+    let mut creates = Vec::new();
+    for action in actions {
+        match action {
+            Action::Mark { uid, busy, .. } => marks.push((uid, busy)),
+            Action::Delete { name, uid, why } => deletes.push((name, uid, why)),
+            Action::Create { name, protected_until } => creates.push((name, protected_until)),
+            Action::Note(note) => notes.push(note),
+        }
+    }
+
+    let mut first_error = mark_all(ctx, &api, &found, &marks, &mut notes).await.err();
+
+    let mut ended = Vec::new();
+    let mut retired = Vec::new();
+    for (name, uid, why) in deletes {
+        let Some(recorder) = found.iter().find(|recorder| recorder.uid == uid) else { continue };
+        let deleted = delete(ctx, &api, recorder, why).await;
+        if !matches!(deleted, Ok(true)) {
+            // The pod was not deleted, so drop the event that announces its deletion. The next attempt publishes it.
+            notes.retain(|note| Some(note) != deletion_event(recorder, why).as_ref());
+        }
+
+        match deleted {
+            Ok(true) => {
+                quote_kubelet(ctx, recorder, why, &mut notes);
+                let outcome = if recorder.deleting { None } else { recorder.outcome.as_ref() };
+                notes.extend(outcome.and_then(|outcome| outcome.event(&name)));
+                common::info!(recorder = name, why = why.label(), "deleted recorder");
+                if why.careful() {
+                    retired.push(name.clone());
+                }
+                ended.push(name);
+            }
+            Ok(false) => common::debug!(recorder = name, why = why.label(), "recorder changed, skipping deletion"),
+            Err(error) => first_error = first_error.or(Some(error)),
+        }
+    }
+
+    let mut launched = Vec::new();
+    for (name, protected_until) in creates {
+        let webhook = ctx.context.defaults.webhook.as_ref().filter(|webhook| webhook.has_key());
+        let settings = RecorderSettings { name: &name, webhook, protected_until, unsettled: !ctx.env_current };
+        let Some(pod) = build::recorder(ctx.model, kind, &settings) else { continue };
+        let pod = build::passwords::read_from_copy(pod, ctx.model, ctx.passwords);
+
+        match create(ctx, &api, pod).await {
+            Ok(_) => {
+                notes.push(Note::normal("RecorderCreated", format!("Created recorder {name}.")));
+                launched.push(name);
+            }
+            // The pod was created concurrently. The next reconcile picks it up.
+            Err(error) if error.is_already_exists() => {}
+            Err(error) => first_error = first_error.or(Some(error.into())),
+        }
+    }
+
+    let count = tally.count();
+    let mut entries: Vec<_> = scaled.into_iter().collect();
+    if !launched.is_empty() {
+        entries.push(Entry::Launched { instances: launched, count, desired });
+    }
+    if !retired.is_empty() {
+        entries.push(Entry::Retired { instances: retired, count, desired });
+    }
+    if !ended.is_empty() {
+        entries.push(Entry::Ended { instances: ended });
+    }
+
+    audit::record(ctx.context.audit_handles(), ctx.shard, kind, ctx.now, &entries).await;
+    ctx.context.events.publish(&ctx.shard.object_ref(&()), &notes).await;
+    first_error.map_or(Ok(()), Err)
+}
+
+/// Creates a recorder. If a LimitRange or a quota refuses the default request for disk space, it starts without one.
+async fn create(ctx: &GroupContext<'_>, api: &Api<Pod>, mut pod: Pod) -> Result<Pod, apply::Error> {
+    let what = format!("create Pod {}", pod.name_any());
+    let params = creating(MANAGER);
+
+    let result = write(&ctx.context.leadership, &what, api.create(&params, &pod)).await;
+    let refusal = result.as_ref().err().and_then(apply::Error::refusal);
+    if refusal.is_some_and(|text| text.contains(disk::RESOURCE)) && disk::remove_default_request(&mut pod) {
+        return write(&ctx.context.leadership, &what, api.create(&params, &pod)).await;
+    }
+    result
+}
+
+/// Adds the kubelet's reason for ending a pod, such as an eviction, to the event about its deletion.
+fn quote_kubelet(ctx: &GroupContext<'_>, recorder: &Recorder, why: DeleteReason, notes: &mut [Note]) {
+    let pod = ctx.pods.iter().find(|pod| pod.metadata.uid.as_ref() == Some(&recorder.uid));
+    let message = pod.and_then(|pod| pod.status.as_ref()?.message.as_ref());
+    let event = deletion_event(recorder, why);
+
+    if let Some((note, message)) = notes.iter_mut().find(|note| Some(&**note) == event.as_ref()).zip(message) {
+        note.text = format!("{} The kubelet reports: {}", note.text, message.trim());
+    }
+}
+
+/// Writes each recorder's busy label and latest report to its pod, if they have changed.
+async fn mark_all(
+    ctx: &GroupContext<'_>,
+    api: &Api<Pod>,
+    found: &[Recorder],
+    marks: &[(String, Busy)],
+    notes: &mut Vec<Note>,
+) -> Result<(), Error> {
+    let known = by_uid(found);
+    let pods: BTreeMap<_, _> = ctx.pods.iter().map(|pod| (pod.uid().unwrap_or_default(), pod)).collect();
+
+    let mut patches = Vec::new();
+    for one in found.iter().filter(|one| !one.deleting) {
+        let busy = marks.iter().find(|(uid, _)| *uid == one.uid).map(|(_, busy)| *busy);
+        // An unchanged report is not written just to refresh its timestamp. The poll itself shows that the recorder is
+        // alive, and the recorder's webhooks keep the timestamp in the annotation current.
+        let pod = pods.get(&one.uid).copied();
+        let old = pod.map(PodView).and_then(PodView::report);
+        let changed_report =
+            one.answer.as_ref().filter(|response| old.as_ref().is_none_or(|old| mark::differs(old, response)));
+
+        if busy.is_some() || changed_report.is_some() {
+            let version = pod.and_then(ResourceExt::resource_version);
+            let mut patch = mark::patch(&one.uid, version.as_deref(), busy, changed_report);
+            if busy == Some(Busy::Expired) {
+                mark::set_waiting_since(&mut patch, ctx.now);
+            }
+            patches.push(mark_one(ctx, api, one, busy, patch));
+        }
+    }
+
+    let results: Vec<_> = stream::iter(patches).buffered(MAX_CONCURRENT_PATCHES).collect().await;
+    let mut first_error = None;
+    for (one, busy, response) in results {
+        match response {
+            Ok(_) if busy == Some(Busy::Busy) => {
+                let before = known.get(one.uid.as_str()).and_then(|one| one.label);
+                common::info!(recorder = one.name, ?before, "recorder became busy");
+                notes.push(isolated_event(&one.name));
+            }
+            Ok(_) if busy == Some(Busy::Expired) && one.reports_outcome => {
+                let text =
+                    format!("Recorder {} crashed while recording, and tries to store the recorded part.", one.name);
+                notes.push(Note::warning("RecorderFailed", text));
+            }
+            Ok(_) if busy == Some(Busy::Expired) => notes.push(crashed_event(&one.name)),
+            Ok(_) => {}
+            Err(error) if error.is_gone() => {}
+            Err(error) => first_error = first_error.or(Some(error.into())),
+        }
+    }
+    first_error.map_or(Ok(()), Err)
+}
+
+async fn mark_one<'a>(
+    ctx: &GroupContext<'_>,
+    api: &Api<Pod>,
+    one: &'a Recorder,
+    busy: Option<Busy>,
+    patch: serde_json::Value,
+) -> (&'a Recorder, Option<Busy>, Result<Pod, apply::Error>) {
+    let params = patching(MANAGER);
+    let what = format!("label Pod {}", one.name);
+    let patch = Patch::Merge(patch);
+    let response = write(&ctx.context.leadership, &what, api.patch(&one.name, &params, &patch)).await;
+    (one, busy, response)
+}
+
+/// Deletes the recorder's pod, and returns whether it was deleted. A surplus or outdated recorder is first fetched and
+/// polled again. It is deleted only if it is still free and its pod has not changed since that check. If a recording
+/// starts between the check and the deletion, the preStop hook lets the recording finish.
+async fn delete(ctx: &GroupContext<'_>, api: &Api<Pod>, recorder: &Recorder, why: DeleteReason) -> Result<bool, Error> {
+    let name = recorder.name.as_str();
+    let uid = recorder.uid.as_str();
+
+    let mut version = None;
+    if why.careful() {
+        let Some(pod) = read("get a recorder", api.get_opt(name)).await? else { return Ok(false) };
+        let same = pod.uid().as_deref() == Some(uid) && !PodView(&pod).is_deleting();
+        if !same || !is_free(ctx, &pod).await {
+            return Ok(false);
+        }
+        version = pod.resource_version();
+    }
+
+    let params = DeleteParams {
+        preconditions: Some(Preconditions { uid: Some(uid.to_owned()), resource_version: version }),
+        // The kubelet ignores a shorter grace period for a pod that is already terminating. Such a pod is therefore
+        // force-deleted from the API server, which frees its name and its requested resources.
+        grace_period_seconds: if recorder.deleting { Some(0) } else { why.grace() },
+        ..DeleteParams::default()
+    };
+    match write(&ctx.context.leadership, &format!("delete Pod {name}"), api.delete(name, &params)).await {
+        Ok(_) => Ok(true),
+        Err(error) if error.is_gone() => Ok(false),
+        Err(error) => Err(error.into()),
+    }
+}
+
+/// Returns whether the recorder is free. It is free if it reports that it is idle. It is also free if it has not
+/// started yet, and so has never reported and does not respond.
+async fn is_free(ctx: &GroupContext<'_>, pod: &Pod) -> bool {
+    if label(pod).is_some_and(|label| label != Busy::Idle) {
+        return false;
+    }
+
+    let address = PodView(pod).assigned_addresses().first().copied();
+    let response = match address {
+        Some(ip) => ctx.context.media.recorder(&ip.to_string(), PORT).await.ok(),
+        None => None,
+    };
+    match response {
+        Some(report) => report.busy == Some(Busy::Idle),
+        None => label(pod).is_none() && PodView(pod).report().is_none(),
+    }
+}

@@ -1,0 +1,215 @@
+//! Manages the objects that all shards of a Jitsi share: proxies, media routers, the TURN server, and their Services
+//! and routes.
+
+use std::time::Duration;
+
+use controller_api::{ExposureType, JITSI_LABEL};
+use controller_objects::{
+    build::{self, Component, JitsiInput, JitsiObjects, JitsiSecrets, Object},
+    resources::secrets::{jigasi_secret_name, shard_key_name},
+};
+use controller_plan::elapsed;
+use k8s_openapi::api::core::v1::{Secret, Service};
+use kube::{ResourceExt, api::ObjectMeta};
+
+use super::reconciler::JitsiReconciler;
+use crate::{
+    apply::{self, apply, ownership, prune},
+    observe::{self, PodView, ShardPods, placement::lacks_capacity, rollout::is_rolled_out},
+    reconcile::{
+        disruption,
+        groups::balancer::{delete_if_unused, ingress_hosts},
+    },
+};
+
+/// Time for which a starting proxy delays the next change. That change may be the repair of a proxy that cannot start.
+const PROXY_START_TIMEOUT: Duration = Duration::from_secs(60);
+
+impl JitsiReconciler<'_> {
+    pub(super) fn shared_objects(&self) -> JitsiObjects {
+        let secret = |suffix: &str| self.live.typed("Secret", &format!("{}-proxy-{suffix}", self.model.name));
+        let turn_secret = self.live.typed("Secret", &build::turn_secret_name(&self.model.name));
+        let shard_key = self.live.typed("Secret", &shard_key_name(&self.model.name));
+        let jigasi_secret = self.live.typed("Secret", &jigasi_secret_name(&self.model.name));
+
+        let secrets = JitsiSecrets::keep_or_generate(
+            secret("mesh-key").as_ref(),
+            secret("admin").as_ref(),
+            &mut common::random::generator(),
+        )
+        .keep_shard_key(shard_key.as_ref())
+        .keep_jigasi_password(jigasi_secret.as_ref())
+        .keep_turn_credentials(turn_secret.as_ref(), build::TURN_CREDENTIALS_KEY);
+
+        let mut objects = build::jitsi(JitsiInput { model: &self.model, secrets: &secrets, kinds: self.kinds });
+        build::passwords::accept_earlier_turn_secrets(&mut objects.routers, &self.model, self.own_shards());
+        objects
+    }
+
+    pub(super) async fn apply_shared_objects(&self, objects: &JitsiObjects) -> Result<(), apply::Error> {
+        let client = &self.context.client;
+        let leadership = &self.context.leadership;
+        let all = objects.all();
+
+        let mut due = all.clone();
+        if let Some(proxies) = self.restarting_proxies(&all).await? {
+            due.retain(|object| *object != proxies);
+        }
+
+        // No objects are pruned after a rejected write, because an old object may still be needed in place of the
+        // rejected one.
+        let written = apply(client, leadership, &self.live, &due).await?;
+
+        let mut in_use = self.still_in_use(&all).await?;
+        in_use.extend(self.services_in_use().await?);
+        let all: Vec<_> = all.into_iter().chain(&in_use).collect();
+        if written == 0 {
+            ownership::adopt_all(client, leadership, &self.model.owner, &self.live, &all).await?;
+        }
+
+        let deleted = prune(client, leadership, &self.live, &self.jitsi.uid().unwrap_or_default(), &all).await?;
+        let name = &self.model.name;
+        let scope = (self.model.namespace.as_str(), name.as_str(), &*format!("{JITSI_LABEL}={name}"));
+        delete_if_unused(self.context, &self.live, &all, scope).await?;
+
+        if written + deleted > 0 {
+            common::info!(jitsi = self.model.name, written, deleted, "applied changes");
+        }
+        Ok(())
+    }
+
+    /// Returns the proxies' StatefulSet if its change must wait, because a proxy is restarting. Kubernetes starts a new
+    /// revision with the last pod, even if that is the only one that is ready.
+    async fn restarting_proxies<'a>(&self, desired: &[&'a Object]) -> Result<Option<&'a Object>, apply::Error> {
+        let name = build::name(&self.model.name, Component::Proxy);
+        let set = desired.iter().copied().find(|object| object.kind() == "StatefulSet" && object.name() == name);
+        let Some((set, running)) = set.zip(self.live.get("StatefulSet", &name)) else { return Ok(None) };
+        if self.live.is_applied(set) {
+            return Ok(None);
+        }
+
+        let now = self.context.now();
+        let is_rolling = !is_rolled_out("StatefulSet", running);
+        let is_restarting = |pod: PodView<'_>| match &pod.0.metadata.deletion_timestamp {
+            Some(deadline) => now < deadline.0,
+            None => is_rolling && pod.created_at().is_some_and(|created| elapsed(created, now) < PROXY_START_TIMEOUT),
+        };
+
+        let pods = observe::proxy_pods(&self.context.client, &self.model.namespace, &self.model.name).await?;
+        let has_ready_pod = pods.iter().map(PodView).any(|pod| pod.is_ready() && !pod.is_deleting());
+        Ok((has_ready_pod && pods.iter().map(PodView).any(is_restarting)).then_some(set))
+    }
+
+    /// Returns the objects that must not be pruned even if they are not `desired`. After the bridges' exposure or
+    /// `turn.server` changes, the media routers and each of their Services remain until the last bridge that uses them
+    /// is deleted.
+    async fn still_in_use(&self, desired: &[&Object]) -> Result<Vec<Object>, apply::Error> {
+        let jitsi = &self.model.name;
+        let named = |name| ObjectMeta { name: Some(name), ..ObjectMeta::default() };
+        let is_obsolete = |kind: &str, name: &str| {
+            self.live.get(kind, name).is_some() && !desired.iter().any(|one| one.kind() == kind && one.name() == name)
+        };
+
+        // These Secrets are never pruned, because the Prosody of a draining shard needs them to restart.
+        let secrets = [build::turn_secret_name(jitsi), jigasi_secret_name(jitsi)];
+        let mut in_use = Vec::from(secrets.map(|name| Secret { metadata: named(name), ..Secret::default() }.into()));
+
+        let media = build::name(jitsi, Component::Media);
+        let turn = build::name(jitsi, Component::Turn);
+        if is_obsolete("Deployment", &media) && self.has_pods(&build::routed_bridges(jitsi)).await? {
+            in_use.extend(build::routers(&self.model, self.kinds));
+        }
+        for (name, bridges) in [(media, build::udp_bridges(jitsi)), (turn, build::turn_bridges(jitsi))] {
+            if is_obsolete("Service", &name) && self.has_pods(&bridges).await? {
+                in_use.push(Service { metadata: named(name), ..Service::default() }.into());
+            }
+        }
+
+        in_use.extend(self.outside_service_in_use());
+        Ok(in_use)
+    }
+
+    /// Removes Karpenter's `do-not-disrupt` annotation from the media routers on nodes that are being removed, so that
+    /// Karpenter can evict them. An evicted router forwards its calls until they end. Returns whether the Jitsi has
+    /// routers, in which case the caller must repeat this check periodically.
+    pub(super) async fn release_routers(&self) -> Result<bool, apply::Error> {
+        let context = self.context;
+        let model = &self.model;
+        if model.paused || self.live.get("Deployment", &build::name(&model.name, Component::Media)).is_none() {
+            return Ok(false);
+        }
+
+        let selector =
+            format!("{JITSI_LABEL}={},app.kubernetes.io/component={}", model.name, Component::Media.as_str());
+        for pod in observe::pods(&context.client, &model.namespace, &selector).await? {
+            let names = Vec::from_iter(PodView(&pod).node_name());
+            let nodes = context.fleet.nodes.states(&context.client, &names, context.now()).await;
+            disruption::allow(context, &pod, nodes.values().any(|node| node.cordoned)).await?;
+        }
+        Ok(true)
+    }
+
+    async fn has_pods(&self, selector: &str) -> Result<bool, apply::Error> {
+        Ok(!observe::pods(&self.context.client, &self.model.namespace, selector).await?.is_empty())
+    }
+
+    /// Describes the proxy or media router that must become ready before participants can connect, if there is one.
+    pub(super) async fn missing_proxy(&self) -> Result<Option<String>, apply::Error> {
+        let proxies = self.model.edge.as_ref().is_some_and(|edge| edge.proxy.replicas > 0);
+        let routers = self.model.sample.bridges.exposure == ExposureType::Router;
+
+        let required = [(proxies, Component::Proxy, "a proxy"), (routers, Component::Media, "a media router")];
+        for (wanted, component, what) in required {
+            if wanted && let Some(why) = self.why_unready(component).await? {
+                return Ok(Some(format!("{what} to be ready{why}")));
+            }
+        }
+        Ok(None)
+    }
+
+    /// Returns the longest time for which a proxy has not fitted on any node.
+    pub(super) async fn proxy_wait(&self) -> Result<Option<Duration>, apply::Error> {
+        let pods = observe::proxy_pods(&self.context.client, &self.model.namespace, &self.model.name).await?;
+        let waiting = pods.iter().map(PodView).filter(|pod| lacks_capacity(*pod) && !pod.is_deleting());
+
+        let oldest = waiting.filter_map(PodView::created_at).min();
+        Ok(oldest.map(|created| elapsed(created, self.context.now())))
+    }
+
+    /// Describes the proxy that does not fit, if there is one.
+    pub(super) async fn proxy_without_room(&self) -> Result<Option<String>, apply::Error> {
+        Ok(self.proxy_wait().await?.map(|_| "a node with enough free resources for a proxy".to_owned()))
+    }
+
+    /// Describes what the TURN server needs before it accepts connections, if anything.
+    pub(super) async fn missing_turn_server(&self) -> Result<Option<String>, apply::Error> {
+        let Some(server) = &self.model.sample.turn_server else { return Ok(None) };
+        if let Some(why) = self.why_unready(Component::Media).await? {
+            return Ok(Some(format!("a TURN server to be ready{why}")));
+        }
+
+        let name = build::name(&self.model.name, Component::Turn);
+        let has_address = self.live.typed("Service", &name).is_some_and(|service| !ingress_hosts(&service).is_empty());
+        let is_pending = server.service_type == "LoadBalancer" && !has_address;
+        Ok(is_pending.then(|| format!("an address for Service {name}, from your cluster's load balancer")))
+    }
+
+    /// Returns `Some` if the component is needed but has no ready pod. The text gives the reasons in parentheses, or is
+    /// empty if no reason is known.
+    pub(super) async fn why_unready(&self, component: Component) -> Result<Option<String>, apply::Error> {
+        let model = &self.model;
+        let ready = observe::counts(&self.live, &model.name, component).is_some_and(|counts| counts.ready > 0);
+        if ready || model.paused || model.shards == 0 {
+            return Ok(None);
+        }
+
+        let selector = format!("{JITSI_LABEL}={},app.kubernetes.io/component={}", model.name, component.as_str());
+        let pods = observe::pods(&self.context.client, &model.namespace, &selector).await?;
+        let mut why = ShardPods::of(&pods, None, self.context.now()).reasons([component.as_str()].into_iter());
+        if why.is_empty() {
+            let refusal = observe::replica_failure(&self.live, &model.name, component.as_str());
+            why.extend(refusal.map(|refusal| format!(" ({refusal})")));
+        }
+        Ok(Some(why))
+    }
+}

@@ -1,0 +1,170 @@
+//! Collects the input of the planners for one shard, and calls them.
+
+use std::time::Duration;
+
+use controller_api::{Phase, ShardState};
+use controller_objects::build::{Component, name, signalling_revision, spec_revision};
+use controller_plan::{
+    cordon::{node_deadline, time_to_drain},
+    drain::{self, DrainInput, DrainState},
+    shard::{self, Change, Signalling, View},
+    shards::Health,
+};
+use jiff::Timestamp;
+use kube::ResourceExt;
+
+use super::{observation, reconciler::ShardReconciler, visitors::VisitorNodes};
+use crate::{
+    observe::OwnerState,
+    reconcile::Error,
+    status::{Fact, kinds, true_since},
+};
+
+/// Drain deadline for a shard that has no valid spec to take the deadline from.
+const FALLBACK_DRAIN_DEADLINE: Duration = Duration::from_secs(4 * 3600);
+
+/// The decisions of one reconcile of a shard.
+pub(super) struct ShardPlan {
+    pub(super) view: View,
+    pub(super) drain: drain::Outcome,
+    /// The condition that reports an evacuation, if one has been requested.
+    pub(super) evacuation: Option<Fact>,
+    pub(super) signalling: Signalling,
+    pub(super) visitor_nodes: Option<VisitorNodes>,
+    /// The state to publish to the proxies, or `None` if they are not to know the shard.
+    pub(super) state: Option<ShardState>,
+}
+
+impl ShardReconciler<'_> {
+    /// Plans the shard. After the drain deadline, this also asks the proxies to evacuate it, because the plan depends on
+    /// their response.
+    pub(super) async fn plan(&self) -> Result<ShardPlan, Error> {
+        let is_paused = self.is_paused();
+        let input = self.drain_input();
+
+        let mut drain = if is_paused {
+            drain::hold(self.drain_state(), input.deadline)
+        } else {
+            drain::evaluate(self.drain_state(), &input)
+        };
+        let evacuation = self.evacuate(&mut drain, &input).await?;
+
+        let signalling = self.signalling(input.announced);
+        let visitor_nodes = self.visitor_nodes(signalling == Signalling::Apply && !is_paused);
+        let view = self.view(&input, visitor_nodes.as_ref()).await?;
+
+        let is_standing_by = view.standby && !view.draining && !is_paused && view.is_up();
+        if is_standing_by {
+            drain.progress = drain::standing_by(&input, self.observation.shard_pods.recordings);
+        }
+
+        // A shard that was never published to the proxies does not need a state label while it is being removed.
+        let state = if view.draining && !input.announced { None } else { drain.state().or(shard::state(&view)) };
+
+        common::debug!(shard = self.shard.name_any(), ?state, ?view, drain = ?drain.progress, ?signalling, "planned");
+        Ok(ShardPlan { view, drain, evacuation, signalling, visitor_nodes, state })
+    }
+
+    pub(super) fn is_deleting(&self) -> bool {
+        self.shard.metadata.deletion_timestamp.is_some()
+    }
+
+    fn is_paused(&self) -> bool {
+        self.shard.spec.conduct.paused || self.shard.spec.conduct.suspend
+    }
+
+    fn drain_state(&self) -> DrainState {
+        DrainState {
+            started: self.status.drain_started_at.as_ref().map(|time| time.0),
+            quiet_since: self.status.empty_since.as_ref().map(|time| time.0),
+            over: self.status.phase == Some(Phase::Drained),
+        }
+    }
+
+    fn drain_input(&self) -> DrainInput<'_> {
+        let now = self.context.now();
+
+        DrainInput {
+            wanted: !self.is_paused() && (self.shard.spec.drain || self.is_deleting()),
+            told: self.published_state,
+            announced: !self.is_dismantled() && (self.published_state.is_some() || self.status.state.is_some()),
+            deadline: self.drain_deadline(now),
+            reports: self.observation.reports.as_ref(),
+            now,
+        }
+    }
+
+    async fn view(&self, drain: &DrainInput<'_>, visitor_nodes: Option<&VisitorNodes>) -> Result<View, Error> {
+        let mut view = View {
+            answers: self.observation.health,
+            told: self.published_state,
+            silent_since: self.observation.silent_since,
+            occupied: self.observation.occupied,
+            bridges_run: self.observation.bridges_run,
+            bridges_stopping: self.observation.stopping_bridges > 0,
+            awaits_visitor_nodes: !drain.announced
+                && (visitor_nodes.is_some_and(|nodes| !nodes.all_ready()) || self.awaits_recorder().await?),
+            elsewhere: true,
+            draining: drain.wanted,
+            standby: self.shard.spec.standby,
+            paused: self.is_paused(),
+            complete: self.live.get("StatefulSet", &name(&self.shard.name_any(), Component::Prosody)).is_some(),
+            now: drain.now,
+        };
+
+        if view.draining {
+            // A draining shard that is marked down is deleted without Jicofo's confirmation that it is empty, so a
+            // brief failure must not mark it down. A shard is marked down only if `elsewhere` is true, so set that only
+            // once the shard counts as lost.
+            view.elsewhere = Health::of(&self.shard, view.now) == Health::Lost;
+        } else if shard::state(&view) != shard::state(&View { elsewhere: false, ..view }) {
+            view.elsewhere = !observation::alternatives(self.context, &self.shard).await?.is_empty();
+        }
+        Ok(view)
+    }
+
+    /// Returns whether the shard no longer runs and cannot be rebuilt from its spec, so that there is nothing to drain.
+    /// This happens when deleting a namespace removes the Secret that the spec refers to.
+    fn is_dismantled(&self) -> bool {
+        let service = name(&self.shard.name_any(), Component::Web);
+        self.rejection.is_some() && self.observation.health.none() && self.live.get("Service", &service).is_none()
+    }
+
+    fn drain_deadline(&self, now: Timestamp) -> Duration {
+        let Some(model) = &self.model else { return FALLBACK_DRAIN_DEADLINE };
+        let cordoned = self.observation.cordoned.as_ref().filter(|cordoned| !cordoned.signalling_nodes.is_empty());
+        let of_node = cordoned.and_then(|cordoned| node_deadline(cordoned.interrupted, model.node_drain_deadline));
+        let Some(of_node) = of_node else { return model.drain_deadline };
+
+        let announced = true_since(&self.status.conditions, kinds::CORDONED).unwrap_or(now);
+        let started = self.status.drain_started_at.as_ref().map_or(now, |time| time.0);
+
+        time_to_drain(of_node, announced, started).min(model.drain_deadline)
+    }
+
+    fn signalling(&self, announced: bool) -> Signalling {
+        let Some(model) = &self.model else { return Signalling::Apply };
+        let wanted = signalling_revision(model);
+        let running = self.running_revision();
+
+        // With `disableGracefulUpgrade`, the user's changes are applied at once and may interrupt conferences. That
+        // does not extend to a new version of Prosody's shard module, which comes with an update of the controller. The
+        // Jitsi does not replace the shard in this mode, so that change waits until the shard is empty, as in a
+        // standalone shard.
+        let has_same_spec = running.as_deref().map(spec_revision) == Some(spec_revision(&wanted));
+
+        // A standalone shard without any ready workload has nothing to interrupt. A Jitsi's shard still keeps what has
+        // worked, because it may only be restarting, and is replaced otherwise.
+        let owned = model.graceful_upgrade && matches!(self.owner, OwnerState::Alive(_));
+        let is_stopped = !owned && self.observation.health.none();
+
+        shard::signalling(&Change {
+            running: if is_stopped { None } else { running.as_deref() },
+            wanted: &wanted,
+            at_once: !model.graceful_upgrade && !has_same_spec,
+            owned,
+            announced,
+            conferences: self.observation.reports.as_ref().map(|reports| &reports.conferences),
+        })
+    }
+}

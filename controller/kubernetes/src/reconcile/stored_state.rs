@@ -1,0 +1,144 @@
+//! The state that the controller stores for a Jitsi or a standalone shard: the last valid spec, and the revisions of
+//! the Secrets and ConfigMaps that it refers to.
+//!
+//! The state is stored in a Secret and not in the status, because a weak password can be recovered from its checksum,
+//! and because backups omit the status.
+
+use std::collections::BTreeMap;
+
+use controller_objects::{
+    build::checksum,
+    model::Owner,
+    resources::{labels, references::Reference, secrets::opaque},
+    validate::DependencyKind,
+};
+use k8s_openapi::{
+    api::core::v1::{ConfigMap, Secret},
+    apimachinery::pkg::apis::meta::v1::ObjectMeta,
+};
+use kube::{ResourceExt, api::ApiResource, core::GroupVersionKind};
+use serde::{Deserialize, Serialize};
+use serde_json::{Value, json};
+
+use super::Context;
+use crate::{
+    apply::{self, Error, LiveObjects, ownership},
+    kube_client::pass,
+    observe,
+};
+
+const KEY: &str = "state.json";
+/// Number of stored references above which the references that the current spec does not use are dropped. Up to this
+/// number they are kept, because the user can revert to an earlier spec while that spec's shards still run.
+const MAX_REFERENCES: usize = 1000;
+
+#[derive(Clone, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub(super) struct StoredState {
+    pub(super) spec: Option<Value>,
+    /// The checksum of each reference's data, and the number of times that it has changed.
+    references: BTreeMap<String, (String, i64)>,
+    #[serde(skip)]
+    live: LiveObjects,
+}
+
+fn component(owner: &Owner) -> String {
+    format!("{}-state", owner.kind.to_lowercase())
+}
+
+fn name(owner: &Owner) -> String {
+    format!("{}-{}", owner.name, component(owner))
+}
+
+impl StoredState {
+    pub(super) async fn load(context: &Context, namespace: &str, owner: &Owner) -> Result<Self, Error> {
+        let mut live = LiveObjects::default();
+        live.look_for(&context.client, namespace, &[(GroupVersionKind::gvk("", "v1", "Secret"), name(owner))]).await?;
+        live.retain_own(owner);
+
+        // Ignore a Secret with another owner. It is the state of a deleted resource of the same name, and awaits
+        // garbage collection.
+        let secret = live.typed::<Secret>("Secret", &name(owner)).filter(|secret| {
+            ownership::is_orphan(&secret.metadata) || secret.owner_references().iter().any(|one| one.uid == owner.uid)
+        });
+        let state = secret.and_then(|secret| serde_json::from_slice(&secret.data?.get(KEY)?.0).ok());
+        Ok(Self { live, ..state.unwrap_or_default() })
+    }
+
+    /// Writes the state if it has changed.
+    pub(super) async fn save(&self, context: &Context, namespace: &str, owner: &Owner) -> Result<(), Error> {
+        let mut labels = labels::common(&owner.name, &component(owner));
+        labels.insert(owner.label().to_owned(), owner.name.clone());
+        let metadata = ObjectMeta {
+            name: Some(name(owner)),
+            namespace: Some(namespace.to_owned()),
+            labels: Some(labels),
+            owner_references: Some(vec![owner.weak_reference()]),
+            ..ObjectMeta::default()
+        };
+
+        let common = |field| self.spec.as_ref().and_then(|spec| serde_json::from_value(spec[field].clone()).ok());
+        let [labels, annotations] =
+            ["commonLabels", "commonAnnotations"].map(|field| common(field).unwrap_or_default());
+        let metadata = labels::with_defaults(metadata, &labels, &annotations);
+
+        let secret = opaque(metadata, [(KEY, json!(self).to_string().as_str())]);
+        apply::apply(&context.client, &context.leadership, &self.live, &[&secret]).await.map(drop)
+    }
+
+    /// Reads the referenced Secrets and ConfigMaps, and increments the revision of each reference whose data has
+    /// changed. If the controller generated one of these objects, its owner reference is removed, so that the object is
+    /// not deleted with the Jitsi or shard that it was generated for.
+    pub(super) async fn sync_references(
+        &mut self,
+        context: &Context,
+        namespace: &str,
+        references: &[Reference],
+    ) -> Result<(), Error> {
+        for keys in references.chunk_by(|one, next| (one.is_secret, &one.name) == (next.is_secret, &next.name)) {
+            let (kind, resource) = if keys[0].is_secret {
+                (DependencyKind::Secret, ApiResource::erase::<Secret>(&()))
+            } else {
+                (DependencyKind::ConfigMap, ApiResource::erase::<ConfigMap>(&()))
+            };
+            let found = observe::data(&context.client, namespace, kind, &keys[0].name).await?;
+            if let Some((meta, _)) = &found {
+                ownership::release(&context.client, &context.leadership, &resource, meta).await?;
+            }
+
+            for reference in keys {
+                let current = found.as_ref().and_then(|(_, data)| match &reference.key {
+                    Some(key) => data.get(key).map(checksum),
+                    None => Some(checksum(data)),
+                });
+                let (known, revision) = self
+                    .references
+                    .entry(reference.to_string())
+                    .or_insert_with(|| (current.clone().unwrap_or_default(), 0));
+
+                // A missing object or key does not count as a change. A change would replace the pods, and the new pods
+                // could not start without the data.
+                if let Some(current) = current.filter(|current| current != known) {
+                    pass::restart_if_cached().await;
+                    *known = current;
+                    *revision = revision.saturating_add(1);
+                    common::info!(namespace, %reference, "a referenced object has changed");
+                }
+            }
+        }
+
+        if self.references.len() > MAX_REFERENCES {
+            self.references.retain(|known, _| references.iter().any(|reference| reference.to_string() == *known));
+        }
+        Ok(())
+    }
+
+    /// Returns the revisions of those references that have ever changed.
+    pub(super) fn revisions(&self, references: &[Reference]) -> BTreeMap<String, i64> {
+        let known = references.iter().filter_map(|reference| self.references.get_key_value(&reference.to_string()));
+        known
+            .filter(|(_, (_, revision))| *revision > 0)
+            .map(|(reference, (_, revision))| (reference.clone(), *revision))
+            .collect()
+    }
+}

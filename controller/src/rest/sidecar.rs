@@ -1,8 +1,0 @@
-//! What the sidecars of instances report.
-
-pub mod report;
-pub(super) mod state;
-
-// Aliases that keep the names from earlier releases available.
-#[doc(hidden)]
-pub use self::report as heard;
