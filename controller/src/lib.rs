@@ -3,7 +3,6 @@
 
 pub mod api;
 pub mod cli;
-mod machines;
 pub mod page;
 pub mod plan;
 mod public;

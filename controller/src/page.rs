@@ -17,9 +17,9 @@ use axum::{
 };
 use common::status_page::{CONTROLLER, Page};
 use controller_kubernetes::{lease::Leadership, rest::Rest};
+use controller_machines::Groups;
 
 use self::live::Live;
-use crate::machines::Groups;
 
 /// Data source of the page: the REST API's watch caches, which every replica maintains.
 #[derive(Clone)]

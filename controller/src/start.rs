@@ -6,6 +6,8 @@ use std::process::ExitCode;
 
 use anyhow::Context;
 use controller_kubernetes::rest::Settings;
+use controller_machines as machines;
+use controller_machines::{Groups, metrics::MachineMetrics};
 use controller_objects::validate::Defaults;
 use controller_plan::machines::Reason;
 use controller_rest::auth::Guard;
@@ -18,7 +20,6 @@ use tracing_subscriber::{EnvFilter, layer::SubscriberExt, util::SubscriberInitEx
 use self::repeats::Repeats;
 use crate::{
     cli::{self, EXIT_CONFIG, EXIT_UNAVAILABLE, EXIT_USAGE, LogFormat, Machines, Run, Switch},
-    machines::{self, Groups, metrics::MachineMetrics},
     server::{self, Options, SHUTDOWN_TIMEOUT},
 };
 

@@ -7,11 +7,11 @@ use std::{
 };
 
 use clap::{Args, builder::RangedU64ValueParser};
+use controller_machines::{Settings, cloud::CloudArgs, definition::GroupDefaults};
 use controller_plan::machines::Timeouts;
 use controller_rest::auth::SidecarArgs;
 
 use super::{LogFormat, Rest, Switch};
-use crate::machines::{Settings, cloud::CloudArgs, definition::GroupDefaults};
 
 /// Text that follows the options in `--help`. clap wraps it at the terminal's width, so each line must fit into 80
 /// columns.

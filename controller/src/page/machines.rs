@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use controller_machines::{Group, Groups};
 use controller_plan::{
     count,
     machines::{Limit, Machine, Phase, Reason, Snapshot},
@@ -10,7 +11,6 @@ use controller_plan::{
 use jiff::Timestamp;
 
 use super::view::{GroupRow, InstanceRow, MachineTotals, PageView, display_name};
-use crate::machines::{Group, Groups};
 
 /// Builds the status page's view of all groups of machines. `name` is the name of the installation.
 pub(super) fn view(name: &str, groups: &Groups, now: Timestamp) -> PageView {

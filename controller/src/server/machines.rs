@@ -10,15 +10,14 @@ use std::{
 
 use anyhow::Context as _;
 use axum::{Router, routing::get};
+use controller_machines as machines;
+use controller_machines::Groups;
 use controller_rest as rest;
 use controller_rest::auth::{Guard, SidecarAccess};
 use tokio::sync::watch;
 
 use super::{http, signalled, supervisor::Supervisor};
-use crate::{
-    machines::{self, Groups},
-    page,
-};
+use crate::page;
 
 /// Settings of the servers.
 pub(crate) struct Options {
