@@ -142,7 +142,7 @@ impl HandOver {
         match format {
             StateFormat::Sections => self.send_sections(&mut stream, &state::owners(&self.shared, &self.admin)).await?,
             StateFormat::Messages { takes_records } => {
-                released::send(&mut stream, &self.shared.routing, &self.admin.modules, takes_records).await?
+                released::send(&mut stream, &self.shared.routing, &self.admin.modules, takes_records).await?;
             }
         }
 

@@ -12,10 +12,6 @@ use axum::{
     body::Body,
     http::{Request, header},
 };
-use base64::{
-    Engine,
-    engine::general_purpose::{STANDARD, URL_SAFE_NO_PAD},
-};
 use controller::{
     jwt::{self, Rules},
     rest::{

@@ -103,7 +103,7 @@ mod tests {
     /// The finalize script sends Jibri's format with the additional field `recordingWaits`.
     #[tokio::test]
     async fn wait_reason_is_parsed() {
-        let script = include_str!("../../../../objects/src/components/jibri/finalize.sh");
+        let script = include_str!("../../../../src/components/jibri/finalize.sh");
         for (reason, waits) in [
             ("NO_BUCKET", WaitReason::NoBucket),
             ("NOT_TAKEN", WaitReason::NotTaken),

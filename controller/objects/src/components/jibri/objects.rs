@@ -37,7 +37,7 @@ jibri.ffmpeg.command-linux-recording = ${?jibri.ffmpeg.command-linux-recording} 
 "#;
 
 /// Script that stores a recording.
-const FINALIZE: &str = include_str!("finalize.sh");
+const FINALIZE: &str = include_str!("../../../../src/components/jibri/finalize.sh");
 /// Script that reports the outcome of a session, handles a crash of Jibri, and delays the pod's termination.
 const SUPERVISE: &str = include_str!("supervise.sh");
 /// Shell command that starts `supervise.sh` in the background. The script's output goes to the container's log if that
