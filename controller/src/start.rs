@@ -2,7 +2,7 @@
 
 mod repeats;
 
-use std::process::ExitCode;
+use std::{fmt::Display, process::ExitCode};
 
 use anyhow::Context;
 use controller_kubernetes::rest::Settings;
@@ -72,8 +72,8 @@ fn start_machines(args: &Machines) -> ExitCode {
     })
 }
 
-fn usage(message: String) -> Failure {
-    (EXIT_USAGE, message)
+fn usage(error: impl Display) -> Failure {
+    (EXIT_USAGE, format!("{error}"))
 }
 
 fn unavailable(error: &anyhow::Error) -> Failure {

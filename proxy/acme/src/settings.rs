@@ -19,18 +19,19 @@ pub struct Settings {
     pub(super) state: PathBuf,
 }
 
+/// `roompin-proxy check` cannot report this, because systemd provides the default directory only to the running service.
+#[derive(Debug, thiserror::Error)]
+#[error(
+    "tls.acme.state: is required outside systemd; set it to a directory that is kept across restarts, such as \
+     /var/lib/roompin/acme"
+)]
+pub struct NoStateDirectory;
+
 impl Settings {
     /// Returns the settings, or `None` without `tls.acme`.
-    ///
-    /// # Errors
-    /// Fails if there is no state directory. `roompin-proxy check` cannot report this, because systemd provides the
-    /// default directory only to the running service.
-    pub fn of(config: &Config) -> Result<Option<Self>, String> {
+    pub fn of(config: &Config) -> Result<Option<Self>, NoStateDirectory> {
         let Some(acme) = config.tls.as_ref().and_then(|tls| tls.acme.clone()) else { return Ok(None) };
-        let state = acme.state.ok_or(
-            "tls.acme.state: is required outside systemd; set it to a directory that is kept across restarts, such as \
-             /var/lib/roompin/acme",
-        )?;
+        let state = acme.state.ok_or(NoStateDirectory)?;
 
         let subjects = acme.domains.chunks(1).map(|domain| Subject::new(&acme.directory, domain)).collect();
         Ok(Some(Self {

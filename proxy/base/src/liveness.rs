@@ -33,6 +33,15 @@ const HEARTBEAT_INTERVAL: Duration = Duration::from_secs(1);
 /// The supervised tasks of this process.
 pub static TASKS: Tasks = Tasks::new();
 
+/// Why the process must be restarted.
+#[derive(Debug, PartialEq, Eq, thiserror::Error)]
+pub enum NotAlive {
+    #[error("task '{0}' has failed")]
+    Failed(String),
+    #[error("task '{0}' is stalled")]
+    Stalled(String),
+}
+
 /// A registry of supervised tasks.
 pub struct Tasks {
     state: Mutex<State>,
@@ -43,6 +52,7 @@ struct State {
     next_id: u64,
     panics: u64,
     /// The error message for the first essential task that failed. Once it is set, the liveness check always fails.
+    /// The name of the first essential task that has failed.
     failure: Option<String>,
 }
 
@@ -61,14 +71,14 @@ impl Tasks {
     }
 
     /// Performs the liveness check.
-    ///
-    /// # Errors
-    /// A message that names the failed or stalled task.
-    pub fn check(&self) -> Result<(), String> {
+    pub fn check(&self) -> Result<(), NotAlive> {
         let state = self.state();
+        if let Some(name) = &state.failure {
+            return Err(NotAlive::Failed(name.clone()));
+        }
+
         let stalled = state.running.values().find(|task| task.critical && task.stall.is_confirmed());
-        let stalled = || stalled.map(|task| format!("task '{}' is stalled", task.name));
-        state.failure.clone().or_else(stalled).map_or(Ok(()), Err)
+        stalled.map_or(Ok(()), |task| Err(NotAlive::Stalled(task.name.to_string())))
     }
 
     /// The number of panics in supervised tasks since the process started.
@@ -78,7 +88,7 @@ impl Tasks {
 
     /// Fails the liveness check permanently, because a task that the process needs has ended.
     pub fn fail(&self, name: &str) {
-        self.state().failure.get_or_insert_with(|| format!("task '{name}' has failed"));
+        self.state().failure.get_or_insert_with(|| name.to_owned());
         common::error!(task = name, "essential task failed, the process must be restarted");
     }
 

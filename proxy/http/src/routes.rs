@@ -20,7 +20,7 @@ use http::{HeaderName, HeaderValue};
 use ipnet::IpNet;
 use proxy_base::readiness::Readiness;
 use proxy_config::Config;
-use proxy_routing::routing::service::Service;
+use proxy_routing::routing::service::{RouteTlsError, Service};
 
 use self::{
     lists::List,
@@ -122,7 +122,7 @@ impl Routes {
     ///
     /// # Errors
     /// Fails if a route's CA file has become unusable since validation.
-    pub(crate) fn new(config: &Config) -> Result<Self, String> {
+    pub(crate) fn new(config: &Config) -> Result<Self, RouteTlsError> {
         let front = &config.front;
         Ok(Self {
             table: RouteTable::new(&config.routes, front)?,

@@ -8,7 +8,7 @@ use http::{HeaderName, HeaderValue};
 use ipnet::IpNet;
 use proxy_base::socket_options::LOST_PEER_TIMEOUT;
 use proxy_config::{AccessLog, Config, Extensions, Front, Jitsi, RouteAction, Tunnels, Upstream};
-use proxy_routing::routing::{RequestTarget, Routed};
+use proxy_routing::routing::{RequestTarget, Routed, service::RouteTlsError};
 use router_core::{
     bans::Bans,
     preference::Rules,
@@ -52,7 +52,7 @@ impl Settings {
     ///
     /// # Errors
     /// Fails if a route's CA file has become unusable since validation.
-    pub fn of(config: &Config, extensions: &Extensions) -> Result<Self, String> {
+    pub fn of(config: &Config, extensions: &Extensions) -> Result<Self, RouteTlsError> {
         let public = extensions.jitsi.as_ref().map(Jitsi::host_name);
 
         Ok(Self {

@@ -59,21 +59,23 @@ pub enum Restore {
     },
 }
 
+/// A stored file that exists, but that this process cannot open.
+#[derive(Debug, thiserror::Error)]
+#[error(
+    "snapshot.path: cannot read {path}: {source}; run as the user who owns the file, change its owner, or delete it to \
+     start without its content"
+)]
+pub struct Unreadable {
+    path: PathBuf,
+    source: io::Error,
+}
+
 /// Checks that this process can open the snapshot at `path` and the overrides beside it, if they exist.
-///
-/// # Errors
-/// Returns a message that names the file and explains how to fix the problem.
-pub fn check_readable(path: &Path) -> Result<(), String> {
+pub fn check_readable(path: &Path) -> Result<(), Unreadable> {
     let paths = [path.to_owned(), file::with_suffix(path, overrides::SUFFIX)];
 
     for path in paths.iter().filter(|path| path.is_file()) {
-        if let Err(error) = fs::File::open(path) {
-            return Err(format!(
-                "snapshot.path: cannot read {}: {error}; run as the user who owns the file, change its owner, or \
-                 delete it to start without its content",
-                path.display()
-            ));
-        }
+        fs::File::open(path).map_err(|source| Unreadable { path: path.clone(), source })?;
     }
     Ok(())
 }

@@ -101,7 +101,7 @@ impl Bound {
             Some(settings) => Some(Arc::new(Tls::new(settings, Arc::clone(&base.metrics)).context("tls")?)),
             None => None,
         };
-        let acme = acme::Settings::of(config).map_err(anyhow::Error::msg)?;
+        let acme = acme::Settings::of(config)?;
 
         let mesh = match &config.cluster {
             Some(cluster) => {

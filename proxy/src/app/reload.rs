@@ -148,8 +148,9 @@ impl Reloader {
 
         let copies = (config.clone(), extensions.clone());
         let settings = TASKS.file_io("configuration reload", move || Settings::of(&copies.0, &copies.1)).await;
-        let settings = settings.map_err(|error| fixable(error.to_string()))?.map_err(fixable)?;
-        let acme = acme::Settings::of(&config).map_err(fixable)?;
+        let settings =
+            settings.map_err(|error| fixable(error.to_string()))?.map_err(|error| fixable(error.to_string()))?;
+        let acme = acme::Settings::of(&config).map_err(|error| fixable(error.to_string()))?;
 
         Ok(LoadedConfig { config, extensions, warnings, token, keys, client_tls, settings, acme, capacity })
     }

@@ -194,7 +194,7 @@ impl Components {
             pools: std::array::from_fn(|_| Pool::new(workers.len())),
             connector,
             failure_reports,
-            settings: ArcSwap::from_pointee(Settings::of(config, &extensions).map_err(anyhow::Error::msg)?),
+            settings: ArcSwap::from_pointee(Settings::of(config, &extensions)?),
             readiness: readiness.clone(),
             acme_thumbprint: arc_swap::ArcSwapOption::empty(),
         });

@@ -11,7 +11,7 @@ use serde_json::{Map, Value};
 
 use super::{
     api::{self, Api, Credentials, MAX_PAGES, Outcome, PAGE_SIZE, Request, Response},
-    input,
+    input::{self, SetupError},
     provider::{Capabilities, Cloud, Error, Launch, Machine, Power, Scope, Target},
 };
 
@@ -119,21 +119,20 @@ fn group_of_tag(tag: &str) -> Option<&str> {
 }
 
 impl DigitalOcean {
-    pub(super) fn new(url: &str, token: &str, config: &Path, owner: &str) -> Result<Self, String> {
+    pub(super) fn new(url: &str, token: &str, config: &Path, owner: &str) -> Result<Self, SetupError> {
         let url = api::parse_url(url).map_err(|error| format!("--digitalocean-url: {error}"))?;
 
         if token.is_empty() {
-            return Err("digitalocean requires DIGITALOCEAN_API_TOKEN or --digitalocean-token-file".to_owned());
+            return Err("digitalocean requires DIGITALOCEAN_API_TOKEN or --digitalocean-token-file".into());
         }
         let token = api::sensitive(&format!("Bearer {token}"))
             .filter(|_| token.bytes().all(|byte| byte.is_ascii_graphic()))
             .ok_or("the DigitalOcean token must be one word of printable ASCII characters")?;
 
         check_tag("--name", owner)?;
-        let templates = input::read(config).map_err(|error| error.to_string()).and_then(|text| parse_templates(&text));
         Ok(Self {
             api: Api::new(url, Arc::new(Token(token))),
-            templates: templates.map_err(|error| format!("{}: {error}", config.display()))?,
+            templates: input::load(config, parse_templates)?,
             owner_tag: format!("{OWNER_TAG_PREFIX}{owner}"),
             untagged: Mutex::default(),
         })

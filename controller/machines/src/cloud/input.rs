@@ -15,6 +15,29 @@ const MAX_EXCERPT_LENGTH: usize = 300;
 /// value, and must fit into 255 characters.
 const MAX_FIELD_LENGTH: usize = 200;
 
+/// Why the providers cannot be set up. The message is for the operator.
+#[derive(Debug, thiserror::Error)]
+pub enum SetupError {
+    /// A file cannot be read or run. `what` names it, or the flag that does.
+    #[error("{what}: {source}")]
+    File { what: String, source: io::Error },
+    /// A flag, or the content of a file, is invalid.
+    #[error("{0}")]
+    Invalid(String),
+}
+
+impl From<String> for SetupError {
+    fn from(message: String) -> Self {
+        Self::Invalid(message)
+    }
+}
+
+impl From<&str> for SetupError {
+    fn from(message: &str) -> Self {
+        Self::Invalid(message.to_owned())
+    }
+}
+
 /// Converts a setting to a path, and replaces a leading `~/` with the home directory.
 pub(super) fn path(text: &str) -> PathBuf {
     match (text.strip_prefix("~/"), std::env::home_dir()) {
@@ -35,8 +58,14 @@ pub(super) fn read(path: &Path) -> io::Result<String> {
         .unwrap_or_else(|error| common::text::windows_1252(error.as_bytes())))
 }
 
+/// Reads a configuration file and parses it. Each error starts with the file's path.
+pub(super) fn load<T>(path: &Path, parse: impl FnOnce(&str) -> Result<T, String>) -> Result<T, SetupError> {
+    let text = read(path).map_err(|source| SetupError::File { what: path.display().to_string(), source })?;
+    Ok(parse(&text).map_err(|error| format!("{}: {error}", path.display()))?)
+}
+
 /// Returns the path of an executable file. A name without a slash is searched for in `PATH`.
-pub(super) fn program(text: &str) -> Result<PathBuf, String> {
+pub(super) fn program(flag: &str, text: &str) -> Result<PathBuf, SetupError> {
     let check = |path: &Path| {
         let metadata = path.metadata()?;
         let executable = metadata.is_file() && metadata.permissions().mode() & 0o111 != 0;
@@ -47,11 +76,13 @@ pub(super) fn program(text: &str) -> Result<PathBuf, String> {
         return std::env::split_paths(&std::env::var_os("PATH").unwrap_or_default())
             .map(|directory| directory.join(text))
             .find(|path| check(path).is_ok())
-            .ok_or_else(|| format!("{text} is not in PATH; for a file in the working directory, use ./{text}"));
+            .ok_or_else(|| {
+                format!("{flag}: {text} is not in PATH; for a file in the working directory, use ./{text}").into()
+            });
     }
 
     let path = path(text);
-    check(&path).map_err(|error| format!("cannot run {text}: {error}"))?;
+    check(&path).map_err(|source| SetupError::File { what: format!("{flag}: cannot run {text}"), source })?;
     Ok(path)
 }
 

@@ -17,7 +17,7 @@ use tokio::sync::OnceCell;
 use self::signer::Signer;
 use super::{
     api::{self, Api, MAX_PAGES, Outcome, PAGE_SIZE, Request, Response},
-    input,
+    input::{self, SetupError},
     provider::{Capabilities, Cloud, Error, Launch, Machine, Power, Scope, Target},
 };
 
@@ -136,7 +136,7 @@ impl Region {
 }
 
 impl Oracle {
-    pub(super) fn new(urls: Urls, config: &Path, profile: Option<&str>, owner: &str) -> Result<Self, String> {
+    pub(super) fn new(urls: Urls, config: &Path, profile: Option<&str>, owner: &str) -> Result<Self, SetupError> {
         input::check_text("--name", owner)?;
         let signer = Arc::new(config::load(config, profile)?);
         let oracle = Self { urls, signer, owner: owner.to_owned(), regions: Mutex::default() };

@@ -7,7 +7,7 @@ use clap::Args;
 use super::{
     custom::{Custom, Scripts},
     digitalocean::DigitalOcean,
-    input,
+    input::{self, SetupError},
     oracle::{Oracle, Urls},
     provider::Cloud,
 };
@@ -115,10 +115,7 @@ fn non_empty(value: Option<&String>) -> Option<&str> {
 impl CloudArgs {
     /// Reads the providers' files and creates the enabled providers, without sending a request. `owner` is the value of
     /// the `roompin` tag.
-    ///
-    /// # Errors
-    /// Returns a message for the operator if a flag or a file is invalid.
-    pub fn clouds(&self, owner: &str) -> Result<Clouds, String> {
+    pub fn clouds(&self, owner: &str) -> Result<Clouds, SetupError> {
         let mut clouds = Clouds::default();
         let enabled = self.enabled();
         for name in &enabled {
@@ -131,10 +128,10 @@ impl CloudArgs {
                     continue;
                 }
                 _ => {
-                    return Err(format!(
+                    return Err(SetupError::Invalid(format!(
                         "--cloud-providers (CLOUD_PROVIDERS): {name:?} is not supported; use digitalocean, oracle, or \
                          custom with a launch script"
-                    ));
+                    )));
                 }
             };
             clouds.insert(name, cloud);
@@ -158,13 +155,12 @@ impl CloudArgs {
             .collect()
     }
 
-    fn custom(&self, owner: &str) -> Result<Custom, String> {
-        let program = |flag: &str, path: &str| input::program(path).map_err(|error| format!("{flag}: {error}"));
-        let optional = |flag, path: Option<&String>| non_empty(path).map(|path| program(flag, path)).transpose();
+    fn custom(&self, owner: &str) -> Result<Custom, SetupError> {
+        let optional = |flag, path: Option<&String>| non_empty(path).map(|path| input::program(flag, path)).transpose();
         let launch = non_empty(self.launch_script.as_ref()).unwrap_or(DEFAULT_LAUNCH_SCRIPT);
         let mut scripts = Scripts {
             lists_one_group: false,
-            launch: program("--launch-script (CUSTOM_CONFIGURATION_LAUNCH_SCRIPT_FILE_PATH)", launch)?,
+            launch: input::program("--launch-script (CUSTOM_CONFIGURATION_LAUNCH_SCRIPT_FILE_PATH)", launch)?,
             list: optional("--list-script (ROOMPIN_LIST_SCRIPT)", self.list_script.as_ref())?,
             delete: optional("--delete-script (ROOMPIN_DELETE_SCRIPT)", self.delete_script.as_ref())?,
         };
@@ -185,20 +181,22 @@ impl CloudArgs {
         Duration::from_millis(if self.script_timeout_ms == 0 { MAX_SCRIPT_TIMEOUT_MS } else { self.script_timeout_ms })
     }
 
-    fn digitalocean(&self, owner: &str) -> Result<DigitalOcean, String> {
+    fn digitalocean(&self, owner: &str) -> Result<DigitalOcean, SetupError> {
         let config = non_empty(self.digitalocean_config.as_ref())
             .ok_or("digitalocean requires --digitalocean-config (DIGITALOCEAN_CONFIGURATION_FILE_PATH)")?;
         let token = match non_empty(self.digitalocean_token_file.as_ref()) {
             // The error omits the path, because the operator may have passed the token itself instead of a path.
-            Some(path) => input::read(&input::path(path))
-                .map_err(|error| format!("--digitalocean-token-file (ROOMPIN_DIGITALOCEAN_TOKEN_FILE): {error}"))?,
+            Some(path) => input::read(&input::path(path)).map_err(|source| SetupError::File {
+                what: "--digitalocean-token-file (ROOMPIN_DIGITALOCEAN_TOKEN_FILE)".to_owned(),
+                source,
+            })?,
             None => self.digitalocean_token.as_ref().map(|token| token.0.clone()).unwrap_or_default(),
         };
 
         DigitalOcean::new(&self.digitalocean_url, token.trim(), &input::path(config), owner)
     }
 
-    fn oracle(&self, owner: &str) -> Result<Oracle, String> {
+    fn oracle(&self, owner: &str) -> Result<Oracle, SetupError> {
         let config = non_empty(self.oracle_config.as_ref())
             .ok_or("oracle requires --oracle-config (OCI_CONFIGURATION_FILE_PATH)")?;
         let urls = Urls { compute: self.oracle_compute_url.clone(), identity: self.oracle_identity_url.clone() };

@@ -30,12 +30,17 @@ pub struct SidecarArgs {
     pub sidecar_key_file: Option<PathBuf>,
 }
 
+/// The file with the sidecars' keys cannot be read, or holds no key.
+#[derive(Debug, thiserror::Error)]
+#[error("--sidecar-key-file: {0}")]
+pub struct UnusableKeyFile(String);
+
 impl SidecarArgs {
-    /// Returns the restriction that the flags describe, or a message for the operator if the key file is unusable.
-    pub fn access(&self) -> Result<SidecarAccess, String> {
+    /// Returns the restriction that the flags describe.
+    pub fn access(&self) -> Result<SidecarAccess, UnusableKeyFile> {
         let key_file = self.sidecar_key_file.clone().map(KeyFile::new);
         if let Some(Err(KeyError::Unreachable(why))) = key_file.as_ref().map(|file| file.get(Timestamp::UNIX_EPOCH)) {
-            return Err(format!("--sidecar-key-file: {why}"));
+            return Err(UnusableKeyFile(why));
         }
 
         let trimmed =

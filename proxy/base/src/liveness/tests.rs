@@ -38,14 +38,14 @@ async fn essential_task_fails_the_check_only_by_panicking() {
     assert!(tasks.state().running.is_empty());
 
     tasks.essential("membership", async { panic!("injected panic") }).await;
-    assert_eq!(tasks.check(), Err("task 'membership' has failed".into()));
+    assert_eq!(tasks.check(), Err(NotAlive::Failed("membership".into())));
 }
 
 #[test]
 fn panic_of_a_thread_fails_the_check() {
     let tasks = tasks();
     tasks.thread("media-0", |_| panic!("injected panic"));
-    assert_eq!(tasks.check(), Err("task 'media-0' has failed".into()));
+    assert_eq!(tasks.check(), Err(NotAlive::Failed("media-0".into())));
 }
 
 #[test]
@@ -55,7 +55,7 @@ fn task_that_blocks_its_thread_fails_the_check_until_it_resumes() {
         sample_until_timeout(tasks, true);
         assert_eq!(tasks.check(), Ok(()), "a wait for the disk is not a stall");
         sample_until_timeout(tasks, false);
-        assert_eq!(tasks.check(), Err("task 'probes' is stalled".into()));
+        assert_eq!(tasks.check(), Err(NotAlive::Stalled("probes".into())));
         pending::<()>().await;
     }));
     assert_eq!(task.as_mut().now_or_never(), None, "an assertion in the task failed");
@@ -85,7 +85,7 @@ async fn heartbeat_detects_a_blocked_runtime() {
     assert_eq!(tasks.check(), Ok(()));
     // The runtime has only one thread, and this call blocks it.
     sample_until_timeout(tasks, false);
-    assert_eq!(tasks.check(), Err("task 'client-0' is stalled".into()));
+    assert_eq!(tasks.check(), Err(NotAlive::Stalled("client-0".into())));
 }
 
 #[tokio::test]

@@ -4,7 +4,7 @@ use std::{borrow::Cow, net::SocketAddr, sync::Arc};
 
 use http::{HeaderName, HeaderValue};
 use proxy_config::{FixedResponse, Redirect, RouteAction};
-use proxy_routing::routing::service::Service;
+use proxy_routing::routing::service::{RouteTlsError, Service};
 
 use super::{
     ACME_PATH, host,
@@ -66,7 +66,7 @@ pub(super) struct Found<'a> {
 }
 
 impl RouteTable {
-    pub(super) fn new(routes: &[proxy_config::Route], front: &proxy_config::Front) -> Result<Self, String> {
+    pub(super) fn new(routes: &[proxy_config::Route], front: &proxy_config::Front) -> Result<Self, RouteTlsError> {
         let routes = routes.iter().enumerate().map(|(index, route)| Route::new(index, route, front));
         let routes = routes.collect::<Result<Vec<_>, _>>()?;
         Ok(Self {
@@ -135,7 +135,7 @@ impl RouteTable {
 }
 
 impl Route {
-    fn new(index: usize, route: &proxy_config::Route, front: &proxy_config::Front) -> Result<Self, String> {
+    fn new(index: usize, route: &proxy_config::Route, front: &proxy_config::Front) -> Result<Self, RouteTlsError> {
         let prefixes = route.paths.iter().map(|prefix| PathPattern::new(prefix, false, route.ignore_case));
         let variants = route.paths.iter().chain(&route.exact_paths).filter(|_| route.ignore_trailing_slash);
         let variants = variants.map(|path| path.strip_suffix('/').map_or_else(|| format!("{path}/"), str::to_owned));

@@ -3,7 +3,7 @@
 use std::{collections::HashMap, time::Duration};
 
 use proxy_config::{Backend, Config, Peer, ProxyVersion, TURN_SERVER, defaults};
-use proxy_routing::routing::service::Service;
+use proxy_routing::routing::service::{RouteTlsError, Service};
 
 /// The servers to which connections are relayed.
 #[derive(Debug)]
@@ -27,7 +27,12 @@ pub(crate) struct RelayServer {
 }
 
 impl RelayServer {
-    fn new(name: &str, field: &'static str, address: &Peer, send_proxy: Option<ProxyVersion>) -> Result<Self, String> {
+    fn new(
+        name: &str,
+        field: &'static str,
+        address: &Peer,
+        send_proxy: Option<ProxyVersion>,
+    ) -> Result<Self, RouteTlsError> {
         // The route index is not used, because no request is routed to this service.
         let service = Service::new(0, &Backend { servers: vec![address.clone()], tls: None, send_proxy })?;
         Ok(Self { name: name.to_owned(), field, address: address.clone(), service })
@@ -35,7 +40,7 @@ impl RelayServer {
 }
 
 impl RelayServers {
-    pub(super) fn new(config: &Config) -> Result<Self, String> {
+    pub(super) fn new(config: &Config) -> Result<Self, RouteTlsError> {
         let mut servers = Self { turn: None, passthrough: HashMap::new(), idle: defaults::RELAY_IDLE };
         let Some(relays) = config.tls.as_ref().map(|tls| &tls.relays) else { return Ok(servers) };
 

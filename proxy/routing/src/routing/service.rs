@@ -67,15 +67,22 @@ struct Cache {
     is_running: bool,
 }
 
+/// The TLS settings of a route have become unusable since they were validated.
+#[derive(Debug, thiserror::Error)]
+#[error("routes[{route}].tls.{field}: {problem}")]
+pub struct RouteTlsError {
+    route: usize,
+    field: &'static str,
+    /// The message of `proxy-config`.
+    problem: String,
+}
+
 impl Service {
     /// Creates the service of the route with this index. Host names are resolved on first use.
-    ///
-    /// # Errors
-    /// Returns a message that names the field, if the TLS settings have become unusable since validation.
-    pub fn new(route: usize, backend: &Backend) -> Result<Self, String> {
+    pub fn new(route: usize, backend: &Backend) -> Result<Self, RouteTlsError> {
         let tls = backend.tls.as_ref().map(ClientTls::new).transpose();
         let connector = Connector::default();
-        connector.set(tls.map_err(|(field, error)| format!("routes[{route}].tls.{field}: {error}"))?);
+        connector.set(tls.map_err(|(field, problem)| RouteTlsError { route, field, problem })?);
         connector.set_send_proxy(backend.send_proxy);
 
         let server = |peer: &Peer| match peer {

@@ -1,5 +1,7 @@
 //! `/healthz` and `/readyz`.
 
+use std::fmt::Display;
+
 use axum::{extract::State, http::StatusCode, response::IntoResponse};
 use proxy_base::liveness::TASKS;
 
@@ -15,7 +17,7 @@ pub(super) async fn readyz(State(state): State<AdminState>) -> impl IntoResponse
     respond(state.readiness.check(), "ready")
 }
 
-fn respond(check: Result<(), String>, passed: &str) -> (StatusCode, String) {
+fn respond(check: Result<(), impl Display>, passed: &str) -> (StatusCode, String) {
     match check {
         Ok(()) => (StatusCode::OK, format!("{passed}\n")),
         Err(why) => (StatusCode::SERVICE_UNAVAILABLE, format!("{why}\n")),

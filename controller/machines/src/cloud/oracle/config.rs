@@ -5,7 +5,7 @@
 use std::{collections::BTreeMap, path::Path};
 
 use super::{key, signer::Signer};
-use crate::cloud::input;
+use crate::cloud::input::{self, SetupError};
 
 /// The profile whose entries all other profiles inherit.
 const DEFAULT_PROFILE: &str = "DEFAULT";
@@ -16,12 +16,9 @@ const UNSUPPORTED_ENTRIES: [&str; 3] = ["authentication_type", "delegation_token
 type Profile<'a> = BTreeMap<String, (&'a str, usize)>;
 
 /// Loads the API key of a profile.
-pub(super) fn load(path: &Path, profile: Option<&str>) -> Result<Signer, String> {
-    let signer = input::read(path).map_err(|error| error.to_string()).and_then(|text| {
-        let name = profile.unwrap_or(DEFAULT_PROFILE);
-        signer(&parse_profile(&text, name)?, name, path.parent().unwrap_or(path))
-    });
-    signer.map_err(|error| format!("{}: {error}", path.display()))
+pub(super) fn load(path: &Path, profile: Option<&str>) -> Result<Signer, SetupError> {
+    let name = profile.unwrap_or(DEFAULT_PROFILE);
+    input::load(path, |text| signer(&parse_profile(text, name)?, name, path.parent().unwrap_or(path)))
 }
 
 fn parse_profile<'a>(text: &'a str, name: &str) -> Result<Profile<'a>, String> {

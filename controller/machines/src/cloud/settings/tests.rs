@@ -70,7 +70,7 @@ async fn errors_and_debug_output_name_the_setting_but_not_the_token() {
         (vec!["--digitalocean-config=/no/file", token], "prod", "/no/file: No such file"),
     ] {
         let arguments = parse(&server.url, &flags);
-        let error = arguments.clouds(owner).err().unwrap();
+        let error = arguments.clouds(owner).err().unwrap().to_string();
         assert!(error.contains(expected), "{error}");
         assert!(!format!("{error} {arguments:?}").contains("hunter2"));
     }

@@ -153,7 +153,7 @@ async fn sidecar_issuer_and_key_are_valid_only_for_sidecar_routes() {
         assert_eq!((status("GET /groups").await, status("POST /sidecar/poll").await), expected);
     }
     let private = SidecarArgs { sidecar_key_file: Some(data.join("other.pem")), ..SidecarArgs::default() };
-    assert!(private.access().is_err_and(|error| error.starts_with("--sidecar-key-file")));
+    assert!(private.access().is_err_and(|error| error.to_string().starts_with("--sidecar-key-file")));
 }
 
 #[tokio::test]

@@ -11,6 +11,7 @@ fn load_files(config: &[u8], key: &[u8], profile: Option<&str>) -> Result<(Strin
     write(&directory, "test-key.pem", key);
     load(&write(&directory, "config", config), profile)
         .map(|signer| (signer.key_id, aws_lc_rs::signature::KeyPair::public_key(&signer.key).as_ref().into()))
+        .map_err(|error| error.to_string())
 }
 
 fn pem(label: &str, body: &str) -> String {
