@@ -24,6 +24,7 @@ use kube::{
     runtime::{
         Controller,
         controller::{self, Action},
+        reflector::ObjectRef,
         watcher,
     },
 };
@@ -207,10 +208,15 @@ impl Setup<'_> {
         let results = controller.run(
             |object, context| {
                 let about = object.object_ref(&());
+                // A filter such as `controller=debug,warn` disables kube's own span, whose level is `info`.
+                let reference = ObjectRef::from_obj(&*object);
+                let span =
+                    tracing::error_span!(parent: None, "reconcile", controller = T::NAME, object.ref = %reference);
+
                 let work = pass::run(self.cache.clone(), fresh_passes.clone(), move || {
                     reconciler(object.clone(), context.clone())
                 });
-                timed::<T, _>(self.context.clone(), about, work)
+                timed::<T, _>(self.context.clone(), about, work).instrument(span)
             },
             |object, error, context| context.retry(&failure_key::<T>(&object.meta().uid), error),
             self.context.clone(),

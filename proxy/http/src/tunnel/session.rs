@@ -5,7 +5,7 @@ use std::{
     net::{IpAddr, SocketAddr},
     pin::Pin,
     sync::Arc,
-    task::{Context, Poll},
+    task::{Context, Poll, ready},
     time::Duration,
 };
 
@@ -24,6 +24,7 @@ use tokio::{
     io::{AsyncRead, AsyncWrite},
     net::TcpStream,
 };
+use tracing::{debug_span, field};
 
 use super::relay::{ByteCounts, Relay, SessionStatus, TunnelEnd};
 use crate::{
@@ -211,6 +212,15 @@ impl<C: AsyncRead + AsyncWrite + OverTcp + Unpin, S: AsyncRead + AsyncWrite + Ov
         let this = &mut *self;
         let Some(bookkeeping) = &mut this.bookkeeping else { return Poll::Ready(()) };
 
+        // The span is created for each poll, because storing it would enlarge the task of every idle tunnel.
+        let span = debug_span!(
+            target: "proxy::request::tunnel",
+            "tunnel",
+            client = %SocketAddr::from(bookkeeping.peer),
+            room = this.relay.tunnel().room().map(field::display),
+        )
+        .entered();
+
         let before = this.relay.byte_counts();
         let polled = this.relay.poll(cx, &mut **bookkeeping);
         let observed = bookkeeping.xmpp.as_deref().map_or(0, XmppHooks::held);
@@ -235,7 +245,13 @@ impl<C: AsyncRead + AsyncWrite + OverTcp + Unpin, S: AsyncRead + AsyncWrite + Ov
         if polled.is_pending() {
             this.relay.tunnel().respond_to_survey(|scenario, prediction| this.predict(scenario, prediction));
         }
-        polled.map(|end| this.record_close(end))
+        let end = ready!(polled);
+        common::debug!(end = end.as_str(), "tunnel closed");
+
+        // The lines of the access log have no span.
+        drop(span);
+        this.record_close(end);
+        Poll::Ready(())
     }
 }
 

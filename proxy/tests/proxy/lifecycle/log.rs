@@ -27,3 +27,13 @@ async fn blocked_log_does_not_block_requests() {
     process.kill().unwrap();
     process.wait().unwrap();
 }
+
+#[tokio::test]
+async fn debug_messages_of_a_tunnel_name_its_client_and_room() {
+    let (proxy, _shard) = TestProxy::with_stub("log: {level: 'info,proxy=debug', access: all}\n").await;
+    drop(proxy.tunnel("board").await);
+
+    proxy.until_logged(&["tunnel{client=127.0.0.1:", " room=", "tunnel closed"]).await;
+    let access = proxy.until_logged(&["roompin_access", "to_shard_bytes"]).await;
+    assert!(!access.contains("tunnel{"), "{access}");
+}
