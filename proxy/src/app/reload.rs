@@ -24,6 +24,9 @@ use proxy_routing::{
 };
 use proxy_status::admin::{AdminState, RefusedReload};
 
+const MODULE_REMOVED: &str = "shard_module is removed: new meetings wait for up to two minutes after the last replica has \
+    stopped polling, unless you delete the module's key file on each shard";
+
 /// Handles to the components that a reload updates.
 pub(crate) struct Reloader {
     pub(super) path: PathBuf,
@@ -114,7 +117,10 @@ impl Reloader {
         let Checked { mut loaded, extensions, .. } =
             loaded.map_err(|error| fixable(error.to_string()))?.map_err(|errors| fixable(errors.to_string()))?;
 
-        let warnings: Vec<_> = loaded.warnings.iter().map(|warning| format!("{file}:{warning}")).collect();
+        let mut warnings: Vec<_> = loaded.warnings.iter().map(|warning| format!("{file}:{warning}")).collect();
+        if self.admin.modules.is_enabled() && extensions.shard_module.is_none() {
+            warnings.push(MODULE_REMOVED.into());
+        }
         for warning in &warnings {
             tracing::warn!("{warning}");
         }

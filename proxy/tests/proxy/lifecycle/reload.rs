@@ -195,3 +195,18 @@ async fn renaming_a_shard_is_refused_while_it_has_rooms() {
     proxy.admin_request("POST", "/v1/shards/a/down").await;
     assert!(proxy.reload(&called("paris", "lyon")).await);
 }
+
+#[tokio::test]
+async fn removing_the_shard_module_warns_that_new_meetings_wait() {
+    let a = stub("a").await;
+    let proxy = TestProxy::start(&fixed([&a])).await;
+    let key = proxy.file("shard.key");
+    std::fs::write(&key, "0123456789abcdef".repeat(4)).unwrap();
+    assert!(proxy.reload(&format!("{}shard_module: {{key_file: {}}}\n", fixed([&a]), key.display())).await);
+
+    proxy.write(&fixed([&a]));
+    for is_removed_now in [true, false] {
+        let response = proxy.admin_request("POST", "/v1/reload").await.body;
+        assert_eq!(response.contains("new meetings wait"), is_removed_now, "{response}");
+    }
+}
