@@ -213,7 +213,7 @@ released-paths: build-tools ## Regenerate the compile tests that name every publ
 	@.ci/need python3
 	.ci/compatibility/checkout-release $(LAST_RELEASE)
 	.ci/compatibility/rustdoc-json $(LAST_RELEASE) target/release-$(LAST_RELEASE)/tree
-	.ci/compatibility/released-paths target/semver/$(LAST_RELEASE) common router_core proxy loadtest > proxy/tests/proxy/released_paths.rs
+	.ci/compatibility/released-paths target/semver/$(LAST_RELEASE) common router_core proxy loadtest > proxy/tests/released_paths.rs
 	.ci/compatibility/released-paths target/semver/$(LAST_RELEASE) controller > controller/tests/controller/released_paths.rs
 
 # The SDK takes 500 MB and more than half a minute to install, so `make test` uses its recorded requests.

@@ -2,7 +2,7 @@
 
 use std::{fs, time::Duration};
 
-use ::proxy::clock::Clock;
+use proxy_base::clock::Clock;
 use tokio::time::sleep;
 
 use crate::{

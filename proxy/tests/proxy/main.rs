@@ -18,7 +18,6 @@ mod page;
 mod prosody;
 mod reference;
 mod released;
-mod released_paths;
 mod request;
 mod routes;
 #[path = "../support/lib.rs"]

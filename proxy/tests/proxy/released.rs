@@ -2,7 +2,7 @@
 
 use std::{fs, mem::discriminant};
 
-use proxy::config::Config;
+use proxy_config::Config;
 use serde_json::{Value, json};
 use testkit::repository::{read, released};
 

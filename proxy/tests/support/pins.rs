@@ -1,11 +1,13 @@
 //! Generates pin snapshot files in the proxy's on-disk format.
 
-use std::{fs::File, io::BufWriter, io::Write as _, path::Path};
-
-use proxy::{
-    clock::Clock,
-    snapshot::{Encoder, Header, Sealing},
+use std::{
+    fs::File,
+    io::{BufWriter, Write as _},
+    path::Path,
 };
+
+use proxy_base::clock::Clock;
+use proxy_routing::snapshot::{Encoder, Header, Sealing};
 use router_core::{
     pin::{DeciderId, Pin},
     room::{KeyHasher, RoomName},

@@ -12,7 +12,7 @@ use crate::media::namespace::shell;
 
 /// The bridge device that connects the machines.
 pub(super) const BRIDGE: &str = "lan";
-const BOOT: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../deploy/tests/guide/boot");
+const BOOT: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../deploy/tests/guide/boot");
 
 /// A running machine. Dropping it powers it off.
 pub(super) struct Machine {

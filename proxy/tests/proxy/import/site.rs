@@ -17,7 +17,7 @@ use crate::{
     tls::certificates::Certificates,
 };
 
-pub(super) const EXAMPLES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/import/src/tests");
+pub(super) const EXAMPLES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../import/src/tests");
 
 /// Lines that need privileges, or that name sockets outside the test.
 const REMOVED: [&str; 8] =

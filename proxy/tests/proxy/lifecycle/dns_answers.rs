@@ -112,7 +112,8 @@ async fn second_dns_server_is_used_if_the_first_fails_or_times_out() {
 /// Runs discovery in this process, because the file cannot set the DNS servers of a static shard.
 #[tokio::test]
 async fn static_shard_follows_its_host_names_and_keeps_its_settings() {
-    use proxy::{config::Config, discovery::Discovery};
+    use proxy_config::Config;
+    use proxy_routing::shards::discovery::Discovery;
     use router_core::{registry::ShardInput, shard::ShardState};
 
     let server = DnsServer::start().await;
@@ -148,7 +149,8 @@ async fn static_shard_follows_its_host_names_and_keeps_its_settings() {
 
 #[tokio::test]
 async fn static_shard_is_reloaded_while_dns_fails() {
-    use proxy::{config::Config, discovery::Discovery};
+    use proxy_config::Config;
+    use proxy_routing::shards::discovery::Discovery;
     use router_core::{registry::ShardInput, shard::ShardState};
 
     let server = DnsServer::start().await;

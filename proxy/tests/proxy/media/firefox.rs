@@ -143,7 +143,7 @@ async fn forward(link: &UdpSocket, losses: &mut Vec<Stun>) {
 
 /// Starts `firefox/Bridge.java`. That file documents its input and output.
 fn start_bridge() -> Bridge {
-    let jars = Path::new(env!("CARGO_MANIFEST_DIR")).join("../target/ice4j/dependency");
+    let jars = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../target/ice4j/dependency");
     assert!(jars.is_dir(), "{} is missing, and this test needs it: run `make test-tools`", jars.display());
     let mut command = Command::new(require("java", "default-jdk-headless"));
     command.args(["-XX:TieredStopAtLevel=1", "-XX:-UsePerfData", "--class-path"]);

@@ -55,7 +55,7 @@ const CHROMIUM_FLAGS: &[&str] = &[
 ];
 
 pub(super) fn fixture(name: &str) -> PathBuf {
-    Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/proxy/media").join(name)
+    Path::new(env!("CARGO_MANIFEST_DIR")).join("proxy/media").join(name)
 }
 
 /// A stand-in for a bridge, which exchanges signalling messages as lines on its stdin and stdout.

@@ -31,7 +31,7 @@ const FORBIDDEN: u16 = 403;
 
 /// Returns the text of a file in `deploy/examples/turn`.
 pub(crate) fn example(name: &str) -> String {
-    fs::read_to_string(Path::new(env!("CARGO_MANIFEST_DIR")).join("../deploy/examples/turn").join(name)).unwrap()
+    fs::read_to_string(Path::new(env!("CARGO_MANIFEST_DIR")).join("../../deploy/examples/turn").join(name)).unwrap()
 }
 
 #[tokio::test]

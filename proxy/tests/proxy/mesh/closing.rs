@@ -1,7 +1,7 @@
 //! Frames sent before a link is closed are still delivered.
 
 use bytes::Bytes;
-use proxy::mesh::{Direction, Sent};
+use proxy_routing::replicas::mesh::{Direction, Sent};
 use router_core::cluster::Lane;
 use tokio::net::TcpStream;
 

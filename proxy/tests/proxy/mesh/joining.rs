@@ -2,10 +2,8 @@
 
 use std::{net::Ipv4Addr, time::Duration};
 
-use proxy::{
-    config::Peer,
-    mesh::{Keys, Limits, MeshConfig, MeshEvent, Outcome, Side},
-};
+use proxy_config::Peer;
+use proxy_routing::replicas::mesh::{Keys, Limits, MeshConfig, MeshEvent, Outcome, Side};
 use tokio::{net::TcpListener, time::timeout};
 
 use super::replica::{Replica, TEST_TIMEOUT, config, eventually, key};

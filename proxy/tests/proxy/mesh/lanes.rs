@@ -1,7 +1,7 @@
 //! Traffic on a link: priority of urgent frames over bulk frames, and backpressure from slow readers.
 
 use bytes::Bytes;
-use proxy::mesh::{Direction, LaneBounds, MAX_BULK_BYTES, Mesh, MeshConfig, MeshEvent, Sent};
+use proxy_routing::replicas::mesh::{Direction, LaneBounds, MAX_BULK_BYTES, Mesh, MeshConfig, MeshEvent, Sent};
 use router_core::cluster::Lane;
 use tokio::time::Instant;
 

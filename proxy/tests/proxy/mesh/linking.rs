@@ -2,10 +2,8 @@
 
 use std::time::Duration;
 
-use proxy::{
-    config::Peer,
-    mesh::{Mesh, MeshConfig, MeshEvent, Outcome, Side},
-};
+use proxy_config::Peer;
+use proxy_routing::replicas::mesh::{Mesh, MeshConfig, MeshEvent, Outcome, Side};
 
 use super::replica::{Replica, config, eventually, ping};
 use crate::support::{Port, dns::DnsServer, relay::Relay};

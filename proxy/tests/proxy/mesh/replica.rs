@@ -8,9 +8,9 @@ use std::{
 };
 
 use bytes::Bytes;
-use proxy::{
-    config::Peer,
-    mesh::{Counters, Keys, LaneBounds, Limits, Mesh, MeshConfig, MeshEvent, MeshHandle, MeshKey, Sent},
+use proxy_config::Peer;
+use proxy_routing::replicas::mesh::{
+    Counters, Keys, LaneBounds, Limits, Mesh, MeshConfig, MeshEvent, MeshHandle, MeshKey, Sent,
 };
 use router_core::{
     cluster::{Lane, Node, ReplicaId},

@@ -5,7 +5,7 @@ use std::{
     time::Duration,
 };
 
-use proxy::mesh::{Keys, Limits, MeshConfig, Outcome, Side};
+use proxy_routing::replicas::mesh::{Keys, Limits, MeshConfig, Outcome, Side};
 use tokio::{
     io::{AsyncReadExt, AsyncWriteExt},
     net::{TcpListener, TcpStream},

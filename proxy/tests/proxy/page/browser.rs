@@ -96,7 +96,7 @@ impl Browser {
 
     /// Saves a screenshot to `target/page/NAME.png` for manual review.
     pub(crate) async fn screenshot(&self, name: &str) -> PathBuf {
-        let directory = Path::new(env!("CARGO_MANIFEST_DIR")).join("../target/page");
+        let directory = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../target/page");
         std::fs::create_dir_all(&directory).unwrap();
         let file = directory.join(format!("{name}.png"));
         std::fs::write(&file, self.client.screenshot().await.unwrap()).unwrap();
@@ -153,7 +153,7 @@ impl Browser {
 
     /// Returns descriptions of all accessibility violations that axe-core finds.
     pub(crate) async fn accessibility_violations(&self) -> Vec<String> {
-        let file = Path::new(env!("CARGO_MANIFEST_DIR")).join("../target/axe-core/axe.min.js");
+        let file = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../target/axe-core/axe.min.js");
         let axe = std::fs::read_to_string(&file)
             .unwrap_or_else(|_| panic!("{} is missing, and this test needs it: run `make test-tools`", file.display()));
         self.client.execute(&axe, Vec::new()).await.unwrap();

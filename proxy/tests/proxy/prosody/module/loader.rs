@@ -21,7 +21,7 @@ const DEFAULT_FILE_LIMITS: &str = "1024:4096";
 /// Runs Prosody with configuration files before and after the package's, and returns its output.
 fn run(before: &str, after: &str, file_limits: &str) -> String {
     let directory = tempfile::tempdir().unwrap();
-    let (root, package) = (directory.path(), concat!(env!("CARGO_MANIFEST_DIR"), "/../deploy/shard/package"));
+    let (root, package) = (directory.path(), concat!(env!("CARGO_MANIFEST_DIR"), "/../../deploy/shard/package"));
     let main = format!(
         "run_as_root = true
         data_path = {root:?}
