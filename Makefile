@@ -5,7 +5,7 @@ SHELL := /bin/bash
 .NOTPARALLEL:
 # Debian installs servers in /usr/sbin, which is not in an ordinary user's PATH.
 export PATH := $(PATH):/usr/sbin
-.PHONY: help demo check check-format check-files test-build test-unit released-paths test test-all test-gate test-system nightly test-packages test-clouds test-fronts test-package test-turn test-release test-jitsi e2e thorough released released-api released-upgrade released-mesh released-module lint lint-other install-tools lint-scripts bench bench-all pgo dist fuzz \
+.PHONY: help build demo test-changed check check-format check-files test-build test-unit released-paths test test-all test-gate test-system nightly test-packages test-clouds test-fronts test-package test-turn test-release test-jitsi e2e thorough released released-api released-upgrade released-mesh released-module lint lint-other install-tools lint-scripts bench bench-all pgo dist fuzz \
 	oracle-signatures reference manifest rejoin-script package package-proxy package-shard package-kubernetes publish deny deny-tool advisories workflows control-plane \
 	build-tools bench-tools cloud-tools gate-tools package-tools sbom-tool helm release-test-tools test-tools
 
@@ -20,9 +20,8 @@ ROOT_STAGES = turn package
 SYSTEM_STAGES = peers other-prosody clouds compose fronts loadtest crowd controller $(ROOT_STAGES) release
 # `make help` lists these first.
 USER_TARGETS = demo|test|package-proxy|package|dist
-# The demo needs neither debug information, nor the optimisation that some crates get for the tests' sake.
-OPTIMISED_FOR_TESTS = router-core $(shell sed -n '/^\[profile.dev.package]/,/^$$/s/\.opt-level.*//p' Cargo.toml)
-DEMO_PROFILE = debug=false incremental=false $(OPTIMISED_FOR_TESTS:%=package.%.opt-level=0)
+# For `make test-changed`.
+BASE = origin/main
 # For `make nightly`.
 STAGES = $(SYSTEM_STAGES) e2e
 # Programs are started directly, because `cargo run` for one package would build them again with other features.
@@ -91,9 +90,12 @@ help: ## List the targets
 	printf '\nTo develop and release it:\n'; grep -hE '^[a-z0-9-]+:.*## ' $(MAKEFILE_LIST) | grep -vE '^($(USER_TARGETS)):'; } | \
 	sed -E 's/^([a-z0-9-]+):.*## /  make \1\t/' | expand -t 27
 
-demo: build-tools ## Show simulated meetings that survive a killed shard, a killed proxy and maintenance
+# With an example among the targets, the dependencies get the features that they have in tests, so `make test` reuses them.
+build: build-tools ## Build the proxy and the load generator into target/debug
 	@echo 'Building the proxy and the demo. The first build takes 5 to 10 minutes.' >&2
-	@$(CARGO) build $(DEMO_PROFILE:%=--config profile.dev.%) --package proxy --package loadtest
+	@$(CARGO) build --workspace --bin roompin-proxy --bin roompin-loadtest --example decision_time
+
+demo: build ## Show simulated meetings that survive a killed shard, a killed proxy and maintenance
 	@$(TARGET)/debug/roompin-loadtest demo $(ARGS)
 
 # `cargo clippy` and `cargo doc` would check all dependencies once more. Instead, Clippy reads the code while the tests are
@@ -128,6 +130,10 @@ test-gate: gate-tools test-build ## Run the other tests of the merge gate: those
 
 nightly: install-tools test-build ## Run everything that the merge gate leaves out, or only STAGES="…" (needs root)
 	@$(RUN_STAGES) $(STAGES)
+
+test-changed: ## Run the stages outside the merge gate that cover the changes since BASE=origin/main (needs root)
+	@stages=$$(.ci/test/select $(BASE) | xargs; exit "$${PIPESTATUS[0]}") || exit; echo "Stages: $${stages:-none}"; \
+	[[ -z $$stages ]] || $(MAKE) --no-print-directory nightly STAGES="$$stages"
 
 test-all: test-packages test test-system ## Run test and test-system: all tests that do not need a Kubernetes node
 
