@@ -1,44 +1,40 @@
-//! Checks the layering of each crate: a module may import only modules in lower layers.
+//! Checks that crates, and the modules of large crates, use only those in lower layers.
 
 mod cycles;
 mod source;
 
-use std::{fs, path::Path};
+use std::{
+    fs,
+    path::{Path, PathBuf},
+};
 
-use testkit::repository::file;
+use testkit::repository::{file, find, read};
 
-/// Layers from top to bottom. Modules in the same layer must not import each other.
-const PROXY: &[&[&str]] = &[
-    &["compat", "fixtures"],
-    &["cli"],
-    &["app"],
-    &["acme", "upgrade"],
-    &["admin"],
-    &["findings"],
-    &["meeting_hooks"],
-    &["media_loss", "xmpp"],
-    &["meetings"],
-    &["meeting_check"],
-    &["shard_module"],
-    &["request"],
-    &["haproxy", "media"],
-    &["routing"],
-    &["replicas"],
-    &["shards"],
-    &["moves", "snapshot"],
-    &["tunnel_registry"],
-    &["metrics"],
-    &["events", "joining", "prediction"],
-    &["local_error", "readiness"],
-    &["log"],
-    &["liveness"],
-    &["carry", "config"],
-    &["stream"],
-    &["clock", "framing", "socket_options"],
+use self::source::Source;
+
+/// Layers from top to bottom. The members of a layer must not use each other.
+type Layers = &'static [&'static [&'static str]];
+
+/// The crates of each program, by directory. Cargo rules out only cycles, and would let the core use a leaf.
+const PROGRAMS: [(&str, Layers); 2] = [
+    (
+        "proxy",
+        &[
+            &["status"],
+            &["acme", "meetings"],
+            &["haproxy", "http", "media"],
+            &["routing"],
+            &["base", "import"],
+            &["config"],
+        ],
+    ),
+    ("controller", &[&["kubernetes", "machines"], &["rest"], &["objects"], &["import", "plan"], &["api"]]),
 ];
 
-/// Layers of the submodules of `request`.
-const REQUEST: &[&[&str]] = &[
+const ROUTING: Layers =
+    &[&["compat", "fixtures"], &["routing"], &["replicas"], &["shards"], &["moves", "snapshot"], &["tunnel_registry"]];
+
+const HTTP: Layers = &[
     &["list_reload", "serve"],
     &["forward", "tunnel"],
     &["access_log", "join_steps", "upstream"],
@@ -53,7 +49,27 @@ const REQUEST: &[&[&str]] = &[
     &["workers"],
 ];
 
-const ROUTER_CORE: &[&[&str]] = &[
+const MEETINGS: Layers =
+    &[&["meeting_hooks"], &["media_loss", "xmpp"], &["meetings"], &["meeting_check"], &["shard_module"]];
+
+const OBJECTS: Layers = &[
+    &["validate"],
+    &["build"],
+    &["components", "contains", "kinds"],
+    &["checks", "resources"],
+    &["jwt", "model", "quantity", "webhook"],
+];
+
+const KUBERNETES: Layers = &[
+    &["compat", "rest"],
+    &["adopt"],
+    &["reconcile"],
+    &["audit", "observe", "status"],
+    &["apply", "events"],
+    &["clients", "crds", "kube_client", "lease", "metrics"],
+];
+
+const ROUTER_CORE: Layers = &[
     &["cluster", "media"],
     &["router"],
     &["table"],
@@ -69,25 +85,7 @@ const ROUTER_CORE: &[&[&str]] = &[
     &["time"],
 ];
 
-const CONTROLLER: &[&[&str]] = &[
-    &["compat", "start"],
-    &["server"],
-    &["cli", "page"],
-    &["machines"],
-    &["rest"],
-    &["adopt"],
-    &["reconcile"],
-    &["audit", "observe", "status"],
-    &["apply", "validate"],
-    &["build"],
-    &["components"],
-    &["checks", "resources"],
-    &["events", "clients", "model"],
-    &["crds", "lease", "metrics", "plan"],
-    &["api", "jwt", "kube_client", "quantity", "random", "webhook"],
-];
-
-const LOADTEST: &[&[&str]] = &[
+const LOADTEST: Layers = &[
     &["cli", "compat"],
     &["demo", "jitsi", "report"],
     &["chaos", "measure", "versus"],
@@ -120,9 +118,8 @@ fn names(rest: &str) -> Vec<&str> {
     names
 }
 
-/// Lists the imports between the modules in `src` as (importing module, imported module, source location). `root` is
-/// the path prefix of their parent module, or empty for the crate root.
-fn imports(src: &Path, root: &str) -> Vec<(String, String, String)> {
+/// Lists the imports between the modules in `src` as (importing module, imported module, source location).
+fn imports(src: &Path) -> Vec<(String, String, String)> {
     let (mut all, mut directories) = (Vec::new(), vec![src.to_owned()]);
     while let Some(directory) = directories.pop() {
         for entry in fs::read_dir(directory).unwrap() {
@@ -144,9 +141,8 @@ fn imports(src: &Path, root: &str) -> Vec<(String, String, String)> {
             let text = text.split("#[cfg(test)]\nmod tests {").next().unwrap();
             let code: Vec<_> = text.lines().map(|line| line.split("//").next().unwrap()).collect();
             let code = code.join("\n");
-            // A sibling module can be named by an absolute path, by a path nested in a `use` group, or through `super`.
-            let prefixes = [format!("crate::{root}"), root.to_owned(), "super::".repeat(module.len())];
-            for prefix in prefixes.iter().filter(|prefix| !prefix.is_empty()) {
+            // A sibling module can be named by an absolute path, or through `super`.
+            for prefix in ["crate::".to_owned(), "super::".repeat(module.len())] {
                 for (at, _) in code.match_indices(prefix.as_str()) {
                     if code[..at].ends_with("::") {
                         continue;
@@ -162,22 +158,69 @@ fn imports(src: &Path, root: &str) -> Vec<(String, String, String)> {
     all
 }
 
-fn check(src: &Path, root: &str, order: &[&[&str]]) {
-    let row = |module: &str| {
-        let row = order.iter().position(|row| row.contains(&module));
-        row.unwrap_or_else(|| panic!("{module} is missing from the layer list for {}", src.display()))
-    };
-    let violations = imports(src, root).into_iter().filter(|(from, to, _)| row(from) >= row(to));
-    let violations: Vec<_> = violations.map(|(from, to, place)| format!("{place}: {from} imports {to}")).collect();
-    assert!(violations.is_empty(), "modules may import only from lower layers: {violations:#?}");
+/// Checks uses of the form (user, used, source location).
+fn check(uses: Vec<(String, String, String)>, layers: Layers) {
+    assert!(!uses.is_empty(), "found no use among {layers:?}");
+
+    for (from, to, place) in uses {
+        let row = |name: &str| {
+            let row = layers.iter().position(|row| row.contains(&name));
+            row.unwrap_or_else(|| panic!("{place}: {name} is missing from the list of layers"))
+        };
+        assert!(row(&from) < row(&to), "{place}: {from} may use only lower layers, and not {to}");
+    }
+}
+
+/// Returns the name and directory of each internal crate of a program.
+fn internal_crates(program: &str) -> impl Iterator<Item = (String, PathBuf)> {
+    let entries = fs::read_dir(file(program)).unwrap().map(Result::unwrap);
+    let crates = entries.filter(|entry| entry.path().join("src/lib.rs").exists());
+    crates.map(|entry| (entry.file_name().into_string().unwrap(), entry.path()))
+}
+
+#[test]
+fn crates_depend_only_on_lower_layers() {
+    for (program, layers) in PROGRAMS {
+        let mut uses = Vec::new();
+        for (name, directory) in internal_crates(program) {
+            let manifest = read(directory.join("Cargo.toml"));
+            let lines = manifest.lines().take_while(|line| *line != "[dev-dependencies]");
+            let used = lines.filter_map(|line| line.strip_prefix(program)?.strip_prefix('-'));
+            uses.extend(used.map(|rest| (name.clone(), names(rest)[0].to_owned(), directory.display().to_string())));
+        }
+        check(uses, layers);
+    }
 }
 
 #[test]
 fn modules_import_only_from_lower_layers() {
-    let proxy = file("proxy/src");
-    check(&proxy, "", PROXY);
-    check(&proxy.join("request"), "request::", REQUEST);
-    for (name, order) in [("router-core", ROUTER_CORE), ("controller", CONTROLLER), ("loadtest", LOADTEST)] {
-        check(&file(name).join("src"), "", order);
+    for (name, layers) in [
+        ("router-core", ROUTER_CORE),
+        ("proxy/routing", ROUTING),
+        ("proxy/http", HTTP),
+        ("proxy/meetings", MEETINGS),
+        ("controller/objects", OBJECTS),
+        ("controller/kubernetes", KUBERNETES),
+        ("loadtest", LOADTEST),
+    ] {
+        check(imports(&file(name).join("src")), layers);
+    }
+}
+
+/// A target such as `proxy_routing::shards` would not match the filters that operators have written.
+#[test]
+fn internal_crates_log_with_the_targets_of_their_program() {
+    let crates = PROGRAMS.iter().flat_map(|(program, _)| internal_crates(program));
+
+    for path in crates.flat_map(|(_, directory)| find(directory.join("src"), "rs")) {
+        let source = Source::parse(&read(&path));
+        let is_macro = |name: &str| ["error", "warn", "info", "debug"].contains(&name);
+        let is_imported = source.bindings.values().any(|target| target[0] == "tracing" && is_macro(&target[1]));
+
+        let code: String = read(&path).split("#[cfg(test)]\nmod tests {").next().unwrap().split_whitespace().collect();
+        let mut calls = code.split("tracing::").filter_map(|rest| rest.split_once("!("));
+        let lacks_target = calls.any(|(name, arguments)| is_macro(name) && !arguments.starts_with("target:"));
+
+        assert!(!is_imported && !lacks_target, "{}: log with the macros of `common`", path.display());
     }
 }

@@ -3,12 +3,14 @@
 use std::collections::BTreeMap;
 
 use controller_api::GroupStatus;
-use controller_kubernetes::rest::instance::SidecarState;
 use controller_plan::{
     machines::{GroupState, Machine, Observed, Phase, Snapshot, Summary, Timeouts},
     scaling::write_state,
 };
-use controller_rest::audit::{self, Entry, Item};
+use controller_rest::{
+    audit::{self, Entry, Item},
+    sidecar::state::SidecarState,
+};
 use jiff::{SignedDuration, Timestamp};
 use serde::{Deserialize, Serialize};
 

@@ -9,13 +9,16 @@ use super::source::{Segments, Source};
 
 /// The modules to check, by crate. An empty path stands for the whole crate.
 const ACYCLIC: &[(&str, &[&str])] = &[
-    ("controller", &["validate", "build", "checks", "resources", "components", "reconcile", "clients", "rest"]),
     ("controller/import", &[""]),
+    ("controller/kubernetes", &["reconcile", "clients", "rest"]),
+    ("controller/objects", &["validate", "build", "checks", "resources", "components"]),
     ("controller/plan", &[""]),
+    ("controller/rest", &[""]),
     ("loadtest", &["stub"]),
-    ("proxy", &["cli::ctl", "meeting_check"]),
+    ("proxy", &["cli::ctl"]),
     ("proxy/config", &[""]),
     ("proxy/import", &[""]),
+    ("proxy/meetings", &["meeting_check"]),
 ];
 
 /// The modules whose submodules must have no cycles either, if each is taken together with all of its files.

@@ -6,13 +6,15 @@
 
 use std::sync::Arc;
 
-use controller_kubernetes::rest::instance::SidecarState;
 use controller_plan::machines::{Identity, Origin};
 use controller_rest::{
     audit::Entry,
     backend::{SidecarMessage, SidecarReply},
     metrics::SidecarOutcome,
-    sidecar::report::{Details, StatsReport},
+    sidecar::{
+        report::{Details, StatsReport},
+        state::SidecarState,
+    },
     wire::Command,
 };
 use jiff::Timestamp;

@@ -4,9 +4,12 @@
 //! that were `absent`. The fields of the group and of its instance are merged into one object.
 
 use controller_api::{PROTECTED_UNTIL, RECONFIGURE_REQUESTED, REPORT, SHUTDOWN_REQUESTED};
-use controller_kubernetes::rest::instance::{Instance, SIDECAR, SidecarState};
+use controller_kubernetes::rest::instance::{Instance, SIDECAR};
 use controller_plan::machines::{List, Listed, Power};
-use controller_rest::{report::group_report, sidecar::report::StatsReport};
+use controller_rest::{
+    report::group_report,
+    sidecar::{report::StatsReport, state::SidecarState},
+};
 
 use super::*;
 
