@@ -8,7 +8,10 @@ from typing import Any
 Json = dict[str, Any]
 
 # The internal crates whose items each crate re-exports.
-INTERNAL = {"proxy": ["proxy_config", "haproxy_import"], "controller": ["controller_api", "controller_plan"]}
+INTERNAL = {
+    "proxy": ["proxy_config", "haproxy_import", "proxy_base", "proxy_routing"],
+    "controller": ["controller_api", "controller_plan", "controller_objects", "controller_rest", "controller_kubernetes"],
+}
 # The keys of rustdoc JSON whose values are item IDs, or lists of them.
 ID_KEYS = {"id", "fields", "implementations", "impls", "items", "tuple", "variants"}
 

@@ -1,6 +1,6 @@
-//! roompin-proxy: the I/O layer around the routing decisions of `router-core`.
+//! roompin-proxy: the command line, startup, reload and in-place upgrade of the proxy.
 //!
-//! The modules are layered, and each imports only from the layers below it. `docs/architecture.md` shows the order.
+//! This crate connects the internal crates, and may use any of them. `docs/architecture.md` says what each one does.
 
 mod app;
 pub mod cli;

@@ -37,6 +37,7 @@ jibri.ffmpeg.command-linux-recording = ${?jibri.ffmpeg.command-linux-recording} 
 "#;
 
 /// Script that stores a recording.
+// This script stays at the path that `.ci/lint-exempt` lists.
 const FINALIZE: &str = include_str!("../../../../src/components/jibri/finalize.sh");
 /// Script that reports the outcome of a session, handles a crash of Jibri, and delays the pod's termination.
 const SUPERVISE: &str = include_str!("supervise.sh");
