@@ -82,6 +82,9 @@ async fn restart_does_not_undo_a_kick_that_the_participant_of_an_open_room_has_m
         assert_eq!(member.enter("").await, PARTICIPANT);
         let query = "<query xmlns='http://jabber.org/protocol/disco#info'/>";
         member.client.session.send_iq("get", &member.room, query).await.unwrap();
+
+        // The module announces its rules to a newcomer after a short delay.
+        member.announced("id").await;
     }
 
     // The shard cuts the connection, as a restart of nginx does.
