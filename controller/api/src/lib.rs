@@ -19,7 +19,7 @@ mod media;
 mod outside;
 mod pod_template;
 mod scaling;
-pub(crate) mod schema;
+mod schema;
 mod services;
 mod status;
 mod template;

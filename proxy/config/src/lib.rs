@@ -46,7 +46,7 @@ mod tls;
 pub mod units;
 mod unquoted;
 mod value;
-pub(crate) mod x509;
+mod x509;
 
 use std::net::SocketAddr;
 

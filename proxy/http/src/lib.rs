@@ -4,7 +4,7 @@
 //! `proxy-routing` and the crates below that.
 #![allow(missing_docs, reason = "internal crate: as for private items, a comment must add to the name")]
 
-pub(crate) mod access_log;
+mod access_log;
 mod bosh;
 pub mod forward;
 pub mod grace;
@@ -23,7 +23,7 @@ pub mod settings;
 mod shared;
 pub mod tls;
 pub mod tunnel;
-pub(crate) mod upstream;
+mod upstream;
 pub mod workers;
 
 pub use self::shared::ProxyState;
