@@ -1,4 +1,4 @@
-//! What all other crates of the proxy use: the clock, sockets, the log, metrics, events, and the supervision of tasks.
+//! What the parts of the running proxy share: the clock, sockets, the log, metrics, events, and the supervision of tasks.
 //!
 //! This crate decides nothing about a request or a room. It may use `common`, `router-core` and `proxy-config`.
 #![allow(missing_docs, reason = "internal crate: as for private items, a comment must add to the name")]
