@@ -20,11 +20,11 @@ const PROGRAMS: [(&str, Layers); 2] = [
     (
         "proxy",
         &[
-            &["status"],
+            &["import", "status"],
             &["acme", "meetings"],
             &["haproxy", "http", "media"],
             &["routing"],
-            &["base", "import"],
+            &["base"],
             &["config"],
         ],
     ),
