@@ -3,10 +3,11 @@
 //! A changed pod template restarts pods in every cluster that updates the controller, so it must not happen by
 //! accident.
 
-use std::fs;
+use std::{collections::BTreeMap, fs};
 
 use controller_api::ExposureType;
 use k8s_openapi::api::apps::v1::StatefulSet;
+use testkit::repository::{assert_matches_golden_file, file};
 
 use super::*;
 use crate::webhook::Webhook;
@@ -15,6 +16,10 @@ const FILE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/src/build/tests/checksu
 const HEADER: &str = "\
 # Written by the test in checksums.rs. Each case has one checksum of all its objects in the order of application, and lists
 # the objects that no earlier case has.
+";
+const SAMPLE_HEADER: &str = "\
+# The objects and pods that the controller builds for sample.yaml, without Secrets and scripts.
+# Written by the test in controller/objects/src/build/tests/checksums.rs.
 ";
 
 /// Returns a Jitsi with every component enabled and the given bridge settings.
@@ -125,6 +130,24 @@ fn built_objects_match_the_recorded_checksums() {
         changed.is_empty(),
         "Built objects differ from checksums.txt. A changed pod template restarts pods on an update.\n\
          If the change is intended, or if you added a case, record new checksums and review the diff:\n\
-         ROOMPIN_WRITE_EXPECTED=1 cargo test --workspace --lib recorded_checksums\n{changed:#?}"
+         ROOMPIN_WRITE_EXPECTED=1 cargo test --workspace --lib recorded_\n{changed:#?}"
     );
+}
+
+/// The checksums show that objects have changed, and this file shows how.
+#[test]
+fn sample_objects_match_the_recorded_yaml() {
+    let key = |document: &Value| format!("{} {}", document["kind"], document["metadata"]["name"]);
+    let objects: BTreeMap<_, _> = documents(&sample()).into_iter().map(|document| (key(&document), document)).collect();
+
+    let mut text = SAMPLE_HEADER.to_owned();
+    for mut document in objects.into_values().filter(|document| document["kind"] != "Secret") {
+        let files = document.get_mut("data").and_then(Value::as_object_mut).into_iter().flatten();
+        for (_, content) in files.filter(|(name, _)| name.ends_with(".lua") || name.ends_with(".js")) {
+            *content = json!("(omitted)");
+        }
+        text += &format!("---\n{}", serde_saphyr::to_string(&document).unwrap());
+    }
+
+    assert_matches_golden_file(&text, &file("controller/tests/data/sample-objects.yaml"));
 }
