@@ -48,8 +48,8 @@ struct Bookkeeping {
     counters: Arc<ShardMetrics>,
     shared: Arc<ProxyState>,
     opened: Timestamp,
-    /// The client connection permit and the shard permit.
-    permits: (ConnectionPermit, Option<ShardPermit>),
+    /// The client connection permit and the shard permit. The second is boxed, because only a shard's limit needs it.
+    permits: (ConnectionPermit, Option<Box<ShardPermit>>),
     /// The client's address, in half the size of a [`SocketAddr`]. The IPv6 flow label and scope ID are not needed.
     peer: (IpAddr, u16),
     pin: PinOutcome,
@@ -144,7 +144,7 @@ impl<C, S> Session<C, S> {
             counters,
             shared: Arc::clone(shared),
             opened: now,
-            permits,
+            permits: (permits.0, permits.1.map(Box::new)),
             peer: (peer.ip(), peer.port()),
             pin: routed.pin,
             xmpp,

@@ -84,7 +84,7 @@ fn custom_mounts_replace_generated_nginx_files() {
 
 #[test]
 fn config_js_has_the_rejoin_script_and_names_no_shard() {
-    let script = std::fs::read_to_string("../deploy/shard/rejoin.js").unwrap();
+    let script = testkit::repository::read("deploy/shard/rejoin.js");
     for (custom, suffix) in [(json!({}), ""), (json!({"WEB_CONFIG_PREFIX": "// Ours"}), "// Ours")] {
         let variables = variables(&web(&json!({"domain": "m.org", "variables": custom})).1);
         assert_eq!(variables["WEB_CONFIG_PREFIX"], format!("{script}{suffix}"));

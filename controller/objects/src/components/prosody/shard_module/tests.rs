@@ -30,7 +30,7 @@ fn mounting(paths: &[&str]) -> Value {
 
 #[test]
 fn every_lua_file_is_installed() {
-    let paths = fs::read_dir("../deploy/shard").unwrap().map(|entry| entry.unwrap().path());
+    let paths = fs::read_dir(testkit::repository::file("deploy/shard")).unwrap().map(|entry| entry.unwrap().path());
     let lua = paths.filter(|path| path.extension().is_some_and(|extension| extension == "lua"));
     let names: BTreeSet<_> = lua.map(|path| path.file_name().unwrap().to_str().unwrap().to_owned()).collect();
 
