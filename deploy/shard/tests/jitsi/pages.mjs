@@ -142,6 +142,8 @@ for (const name of ["prosody", "jicofo"]) {
   scenario(`microphones return if ${name} restarts as soon as the pages are back`, async (meeting, ann, bob) => {
     await ann.do("conference.lock('secret')");
     await meeting.move();
+    // The application itself gives up if it loses its connection while it answers Jicofo's offer.
+    await meeting.untilBothHear();
     const ids = await each([ann, bob], async (person) => (await person.state()).id);
 
     await site.shards[1].restart(name);
