@@ -80,11 +80,11 @@ async fn restart_does_not_undo_a_kick_that_the_participant_of_an_open_room_has_m
     let mut members = [site.person(0, "stays", "board").await, site.person(0, "kicked", "board").await];
     for member in &mut members {
         assert_eq!(member.enter("").await, PARTICIPANT);
+
+        // The module announces its rules after a short delay. The request would discard that announcement.
+        member.until_announced().await;
         let query = "<query xmlns='http://jabber.org/protocol/disco#info'/>";
         member.client.session.send_iq("get", &member.room, query).await.unwrap();
-
-        // The module announces its rules to a newcomer after a short delay.
-        member.announced("id").await;
     }
 
     // The shard cuts the connection, as a restart of nginx does.
