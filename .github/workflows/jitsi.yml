@@ -1,4 +1,5 @@
 # Tests moves with Jitsi's latest stable packages, because a release of Jitsi can change what Roompin relies on.
+# It also fails when the default images are outdated.
 name: jitsi
 on:
   schedule:
@@ -9,6 +10,15 @@ permissions:
   contents: read
 
 jobs:
+  default-release:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 5
+    steps:
+      - uses: actions/checkout@v7
+        with:
+          persist-credentials: false
+      - run: .ci/compatibility/jitsi-default
+
   jitsi:
     runs-on: ubuntu-24.04
     timeout-minutes: 90

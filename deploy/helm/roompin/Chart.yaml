@@ -5,3 +5,6 @@ type: application
 version: 0.4.0
 appVersion: "0.4.0"
 kubeVersion: ">=1.27.0-0"
+annotations:
+  # The release of Jitsi Meet that a new Jitsi gets, unless the values name one.
+  jitsi-image: ghcr.io/jitsi/web:stable-11509-1

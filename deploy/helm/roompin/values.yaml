@@ -32,6 +32,10 @@ controller:
   # Creates a ClusterRole that allows the controller to read nodes. The controller needs this permission to drain
   # bridges on cordoned nodes and to replace bridges on deleted nodes.
   nodes: true
+  # Creates the controller's roles and their bindings. They grant more than a namespace's `admin` has. To install the
+  # chart as such a user, set this value to false, and have a cluster administrator apply the CRDs and the output of
+  # `helm template --show-only templates/rbac.yaml`.
+  createRoles: true
   # Settings for the jitsi-autoscaler-compatible REST API on port 3000. Recorder webhooks use the same port, but are
   # authenticated with separate keys. See docs/reference/rest-api.md.
   rest:
@@ -67,6 +71,17 @@ controller:
     limits: {memory: 256Mi}
   # Additional annotations for the pods.
   podAnnotations: {}
+  # Additional labels for the pods.
+  podLabels: {}
+  # Name of the PriorityClass of the pods.
+  priorityClassName: ""
+  # Changes to the security context of the pods. The default meets the `restricted` Pod Security Standard with user
+  # 65532. A field that is `null` is removed, so OpenShift needs `{runAsUser: null, runAsGroup: null, fsGroup: null}`.
+  podSecurityContext: {runAsNonRoot: true, runAsUser: 65532, runAsGroup: 65532, fsGroup: 65532, seccompProfile: {type: RuntimeDefault}}
+  # Changes to the security context of the container.
+  securityContext: {allowPrivilegeEscalation: false, readOnlyRootFilesystem: true, capabilities: {drop: [ALL]}}
+  # Topology spread constraints for the pods.
+  topologySpreadConstraints: []
   # Labels that a node must have to run the pods.
   nodeSelector: {}
   # Tolerations for the pods.
@@ -92,7 +107,8 @@ jitsi:
   # with `kubectl scale`. If you set either value, Helm owns the `shards` field, so running `kubectl scale` causes a
   # conflict during the next `helm upgrade`.
   shardCount: null
-  # Any other fields to set in the Jitsi resource's spec. See docs/reference/jitsi.md.
+  # Any other fields to set in the Jitsi resource's spec. See docs/reference/jitsi.md. Set `image.tag` to the release of
+  # Jitsi Meet that you want. Without it, a new Jitsi gets the tag that `Chart.yaml` names, and `helm upgrade` keeps that.
   spec: {}
 
 # The chart can deploy proxies for shards that you manage yourself. These values do not affect the proxies that belong
@@ -130,6 +146,17 @@ proxy:
   terminationGracePeriodSeconds: 40
   # Additional annotations for the pods.
   podAnnotations: {}
+  # Additional labels for the pods.
+  podLabels: {}
+  # Name of the PriorityClass of the pods.
+  priorityClassName: ""
+  # Changes to the security context of the pods. The default meets the `restricted` Pod Security Standard with user
+  # 65532. A field that is `null` is removed, so OpenShift needs `{runAsUser: null, runAsGroup: null, fsGroup: null}`.
+  podSecurityContext: {runAsNonRoot: true, runAsUser: 65532, runAsGroup: 65532, fsGroup: 65532, seccompProfile: {type: RuntimeDefault}}
+  # Changes to the security context of the container.
+  securityContext: {allowPrivilegeEscalation: false, readOnlyRootFilesystem: true, capabilities: {drop: [ALL]}}
+  # Topology spread constraints for the pods.
+  topologySpreadConstraints: []
   # Labels that a node must have to run the pods.
   nodeSelector: {}
   # Tolerations for the pods.
@@ -219,6 +246,17 @@ machines:
     limits: {memory: 256Mi}
   # Additional annotations for the pod.
   podAnnotations: {}
+  # Additional labels for the pod.
+  podLabels: {}
+  # Name of the PriorityClass of the pod.
+  priorityClassName: ""
+  # Changes to the security context of the pod. The default meets the `restricted` Pod Security Standard with user
+  # 65532. A field that is `null` is removed, so OpenShift needs `{runAsUser: null, runAsGroup: null, fsGroup: null}`.
+  podSecurityContext: {runAsNonRoot: true, runAsUser: 65532, runAsGroup: 65532, fsGroup: 65532, seccompProfile: {type: RuntimeDefault}}
+  # Changes to the security context of the container.
+  securityContext: {allowPrivilegeEscalation: false, readOnlyRootFilesystem: true, capabilities: {drop: [ALL]}}
+  # Topology spread constraints for the pod.
+  topologySpreadConstraints: []
   # Labels that a node must have to run the pod.
   nodeSelector: {}
   # Tolerations for the pod.

@@ -177,3 +177,53 @@ fn jitsi_gets_the_pull_secrets_of_the_chart_unless_it_has_its_own() {
         assert_eq!(of_kind(&objects, "Jitsi")[0]["spec"]["imagePullSecrets"], json!([{"name": expected}]));
     }
 }
+
+#[test]
+fn pods_get_the_labels_priority_and_security_context_of_their_part() {
+    let values = "
+x-pod: &pod
+  enabled: true
+  podLabels: {team: 7, app.kubernetes.io/name: other}
+  priorityClassName: high
+  podSecurityContext: {runAsUser: null, runAsGroup: null, fsGroup: null}
+  securityContext: {readOnlyRootFilesystem: false, procMount: Default}
+controller: {<<: *pod, createRoles: false}
+proxy: {<<: *pod, existingMeshKeySecret: a, existingAdminTokenSecret: b}
+machines: {<<: *pod, name: a}";
+    let objects = template(values, &[]).unwrap();
+
+    let pods: Vec<_> = objects.iter().map(|object| &object["spec"]["template"]).filter(|pod| pod.is_object()).collect();
+    assert_eq!(pods.len(), 3);
+    for pod in pods {
+        let (labels, spec) = (&pod["metadata"]["labels"], &pod["spec"]);
+        assert_eq!([&labels["team"], &labels["app.kubernetes.io/name"]], ["7", "roompin"]);
+        assert_eq!(spec["priorityClassName"], "high");
+        assert_eq!(
+            spec["securityContext"],
+            json!({"runAsNonRoot": true, "seccompProfile": {"type": "RuntimeDefault"}})
+        );
+
+        let container = &spec["containers"][0]["securityContext"];
+        assert_eq!([&container["readOnlyRootFilesystem"], &container["allowPrivilegeEscalation"]], [false; 2]);
+    }
+    assert!(of_kind(&objects, "ClusterRole").is_empty());
+}
+
+#[test]
+fn chart_and_examples_name_the_default_release_of_jitsi() {
+    let default = Defaults::default().tag;
+    for (values, expected) in [
+        ("", json!(default)),
+        (", spec: {image: {registry: mirror}}", json!(default)),
+        (", spec: {image: {tag: mine}}", json!("mine")),
+        ("}\ncontroller: {extraArgs: [--image-tag=mine]", Value::Null),
+    ] {
+        let objects = template(&format!("jitsi: {{enabled: true, domain: example.org{values}}}"), &[]).unwrap();
+        assert_eq!(of_kind(&objects, "Jitsi")[0]["spec"]["image"]["tag"], expected, "{values}");
+    }
+
+    let examples = ["deploy/helm/examples/two-shards.yaml", "deploy/kustomize/overlays/sample/jitsi.yaml"];
+    for file in examples.into_iter().chain(["docs/install-kubernetes.md"]) {
+        assert!(read(file).contains(&format!("tag: {default}")), "{file}");
+    }
+}

@@ -18,6 +18,7 @@ fn schema(key: &str, default: &Value) -> Value {
         _ if key == "resources" => {
             ["claims", "limits", "requests"].iter().map(|key| (key.to_string(), json!({}))).collect()
         }
+        _ if key.ends_with("ecurityContext") => return json!({}),
         Value::Object(entries) if !entries.is_empty() => {
             entries.iter().map(|(key, default)| (key.clone(), schema(key, default))).collect()
         }

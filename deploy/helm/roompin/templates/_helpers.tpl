@@ -6,6 +6,23 @@
 {{- printf "%s:%s" .Values.image.repository (.Values.image.tag | default .Chart.AppVersion) -}}
 {{- end -}}
 
+{{/*
+Returns the tag for a Jitsi whose values name none: the one that it has, so that an upgrade does not change it. A new Jitsi
+gets the chart's tag, unless its controller may have another default.
+*/}}
+{{- define "roompin.jitsiTag" -}}
+{{- $old := dict -}}
+{{- if .Capabilities.APIVersions.Has "apps.jit.si/v1alpha1" -}}
+{{- $old = lookup "apps.jit.si/v1alpha1" "Jitsi" .Release.Namespace (.Values.jitsi.name | default (include "roompin.name" .)) -}}
+{{- end -}}
+{{- $options := list .Values.controller.extraArgs .Values.controller.extraEnv | toJson -}}
+{{- if $old -}}
+{{- dig "spec" "image" "tag" "" $old -}}
+{{- else if and .Values.controller.enabled (not (regexMatch "--image-tag|IMAGE_TAG" $options)) -}}
+{{- index .Chart.Annotations "jitsi-image" | splitList ":" | last -}}
+{{- end -}}
+{{- end -}}
+
 {{/* Labels of all objects. Call with (dict "root" . "component" "controller"). */}}
 {{- define "roompin.labels" -}}
 helm.sh/chart: {{ printf "%s-%s" .root.Chart.Name .root.Chart.Version }}
@@ -59,17 +76,28 @@ release's namespace does not exist yet, the namespace "default".
 {{- end }}
 {{- end -}}
 
-{{/* Security contexts that satisfy the Pod Security Standard "restricted". */}}
-{{- define "roompin.podSecurity" -}}
-runAsNonRoot: true
-runAsUser: 65532
-runAsGroup: 65532
-fsGroup: 65532
-seccompProfile: {type: RuntimeDefault}
+{{/* Labels of a pod. Call with (dict "labels" (dict "root" . "component" NAME) "values" VALUES). The selector's labels win. */}}
+{{- define "roompin.podLabels" -}}
+{{- merge (include "roompin.selector" .labels | fromYaml) (.values.podLabels | default dict) | toYaml -}}
+{{- end -}}
+
+{{/*
+The fields of a pod's spec that every part has, and the security context of its container. Call with the part's values.
+After `helm upgrade --reuse-values` from 0.3.0, the values have no security contexts, so the defaults are repeated here.
+*/}}
+{{- define "roompin.podFields" -}}
+{{- $user := dict "runAsNonRoot" true "runAsUser" 65532 "runAsGroup" 65532 "fsGroup" 65532 -}}
+{{- $default := set $user "seccompProfile" (dict "type" "RuntimeDefault") -}}
+securityContext: {{- .podSecurityContext | default $default | toYaml | nindent 2 }}
+{{- with .priorityClassName }}
+priorityClassName: {{ . | quote }}
+{{- end }}
+{{- with .topologySpreadConstraints }}
+topologySpreadConstraints: {{- toYaml . | nindent 2 }}
+{{- end }}
 {{- end -}}
 
 {{- define "roompin.containerSecurity" -}}
-allowPrivilegeEscalation: false
-readOnlyRootFilesystem: true
-capabilities: {drop: [ALL]}
+{{- $default := dict "allowPrivilegeEscalation" false "readOnlyRootFilesystem" true "capabilities" (dict "drop" (list "ALL")) -}}
+{{- .securityContext | default $default | toYaml -}}
 {{- end -}}

@@ -21,7 +21,7 @@ its OpenAPI "schema" says so. Without a type there, its name decides; "string" p
 {{- $settings := list "repository" "tag" "keyServer" "keySecret" "audience" "existingMeshKeySecret" "existingAdminTokenSecret"
       "existingShardKeySecret" "className" "host" "tlsSecretName" "name" "envSecret" "filesSecret" -}}
 {{- $fields := list "key" "value" "secretName" "claimName" "subPath" "path" "prefix" "image" "namespace" "sectionName" -}}
-{{- $collections := list "annotations" "podAnnotations" "labels" "matchLabels" "nodeSelector" "values" "namespaces" "command" "args"
+{{- $collections := list "annotations" "podAnnotations" "labels" "podLabels" "matchLabels" "nodeSelector" "values" "namespaces" "command" "args"
       "extraArgs" "issuers" "tags" -}}
 {{- if eq .key "config" -}}
   {{- /* The proxy parses its configuration itself. */ -}}

@@ -23,7 +23,7 @@ spec:
     matchLabels: {{- include "roompin.selector" $labels | nindent 6 }}
   template:
     metadata:
-      labels: {{- include "roompin.selector" $labels | nindent 8 }}
+      labels: {{- include "roompin.podLabels" (dict "labels" $labels "values" .Values.controller) | nindent 8 }}
       annotations:
         kubectl.kubernetes.io/default-container: controller
         {{- with .Values.controller.podAnnotations }}
@@ -31,7 +31,7 @@ spec:
         {{- end }}
     spec:
       serviceAccountName: {{ $name }}
-      securityContext: {{- include "roompin.podSecurity" . | nindent 8 }}
+      {{- include "roompin.podFields" .Values.controller | nindent 6 }}
       {{- with .Values.imagePullSecrets }}
       imagePullSecrets: {{- toYaml . | nindent 8 }}
       {{- end }}
@@ -91,7 +91,7 @@ spec:
             timeoutSeconds: 5
             failureThreshold: 3
           resources: {{- toYaml .Values.controller.resources | nindent 12 }}
-          securityContext: {{- include "roompin.containerSecurity" . | nindent 12 }}
+          securityContext: {{- include "roompin.containerSecurity" .Values.controller | nindent 12 }}
       {{- if $rest.keySecret }}
       volumes:
         - name: keys

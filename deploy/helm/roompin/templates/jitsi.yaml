@@ -17,6 +17,11 @@ spec:
   {{- if and .Values.imagePullSecrets (kindIs "invalid" $spec.imagePullSecrets) }}
   {{- $_ := set $spec "imagePullSecrets" .Values.imagePullSecrets }}
   {{- end }}
+  {{- if kindIs "invalid" ($spec.image | default dict).tag }}
+  {{- with include "roompin.jitsiTag" . }}
+  {{- $_ := set $spec "image" (merge (dict "tag" .) ($spec.image | default dict)) }}
+  {{- end }}
+  {{- end }}
   {{- if $jitsi.domain }}
   {{- $_ := set $spec "domain" $jitsi.domain }}
   {{- end }}

@@ -29,7 +29,7 @@ spec:
     matchLabels: {{- include "roompin.selector" $labels | nindent 6 }}
   template:
     metadata:
-      labels: {{- include "roompin.selector" $labels | nindent 8 }}
+      labels: {{- include "roompin.podLabels" (dict "labels" $labels "values" $m) | nindent 8 }}
       annotations:
         # The kubelet updates a mounted file late. The restart ensures that a reset reads the new groups.
         checksum/groups: {{ sha256sum $groups | quote }}
@@ -39,7 +39,7 @@ spec:
     spec:
       automountServiceAccountToken: false
       enableServiceLinks: false
-      securityContext: {{- include "roompin.podSecurity" . | nindent 8 }}
+      {{- include "roompin.podFields" $m | nindent 6 }}
       {{- with .Values.imagePullSecrets }}
       imagePullSecrets: {{- toYaml . | nindent 8 }}
       {{- end }}
@@ -90,7 +90,7 @@ spec:
             timeoutSeconds: 5
             failureThreshold: 3
           resources: {{- toYaml $m.resources | nindent 12 }}
-          securityContext: {{- include "roompin.containerSecurity" . | nindent 12 }}
+          securityContext: {{- include "roompin.containerSecurity" $m | nindent 12 }}
       volumes:
         - name: groups
           configMap: {name: {{ $name }}}

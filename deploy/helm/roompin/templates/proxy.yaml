@@ -91,7 +91,7 @@ spec:
     matchLabels: {{- include "roompin.selector" $labels | nindent 6 }}
   template:
     metadata:
-      labels: {{- include "roompin.selector" $labels | nindent 8 }}
+      labels: {{- include "roompin.podLabels" (dict "labels" $labels "values" $p) | nindent 8 }}
       annotations:
         checksum/config: {{ toYaml $config | sha256sum }}
         # The snapshot volume must not stop the cluster autoscaler from removing a node.
@@ -102,7 +102,7 @@ spec:
     spec:
       serviceAccountName: {{ $name }}
       terminationGracePeriodSeconds: {{ $p.terminationGracePeriodSeconds }}
-      securityContext: {{- include "roompin.podSecurity" . | nindent 8 }}
+      {{- include "roompin.podFields" $p | nindent 6 }}
       {{- with .Values.imagePullSecrets }}
       imagePullSecrets: {{- toYaml . | nindent 8 }}
       {{- end }}
@@ -131,7 +131,7 @@ spec:
             timeoutSeconds: 5
             failureThreshold: 3
           resources: {{- toYaml $p.resources | nindent 12 }}
-          securityContext: {{- include "roompin.containerSecurity" . | nindent 12 }}
+          securityContext: {{- include "roompin.containerSecurity" $p | nindent 12 }}
           volumeMounts:
             - {name: config, mountPath: /etc/roompin/roompin.yaml, subPath: roompin.yaml, readOnly: true}
             - {name: secrets, mountPath: /etc/roompin/secrets, readOnly: true}

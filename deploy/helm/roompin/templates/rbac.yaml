@@ -1,4 +1,4 @@
-{{- if .Values.controller.enabled }}
+{{- if and .Values.controller.enabled (ne (toString .Values.controller.createRoles) "false") }}
 {{- $labels := dict "root" . "component" "controller" }}
 {{- $name := printf "%s-controller" (include "roompin.name" .) }}
 {{- $wide := .Values.controller.clusterWide }}

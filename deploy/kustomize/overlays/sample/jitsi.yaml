@@ -4,6 +4,9 @@ metadata:
   name: meet
 spec:
   domain: meet.example.org
+  image:
+    # renovate: datasource=docker depName=ghcr.io/jitsi/web versioning=loose
+    tag: stable-11509-1
   shards: 2
   region: europe
   timezone: Europe/Paris
