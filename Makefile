@@ -378,6 +378,8 @@ test-packages: ## Install the Debian packages for test-all, with their services 
 test-tools: test-packages release-test-tools
 	@# The shard module is tested with both Prosody 0.12 and 13.
 	@.ci/test/other-prosody
+	@# A recorder's files depend on the version of ffmpeg, so they are also tested with the one of Jitsi's images.
+	@programs=$$(.ci/need-conda ffmpeg ffmpeg=7.1) && ln -sfn "$$programs" target/ffmpeg
 	@# The bridge's ICE agent, for the media tests with Firefox.
 	@pom=proxy/tests/proxy/media/firefox/pom.xml; test target/ice4j/dependency -nt $$pom || \
 	{ rm -rf target/ice4j && mvn --quiet --batch-mode --file $$pom; }

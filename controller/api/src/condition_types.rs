@@ -33,6 +33,9 @@ pub const LIMITED: &str = "ScalingLimited";
 pub const LACKS_CAPACITY: &str = "LacksCapacity";
 /// Further bridges do not fit into the cluster or its quota. This condition is present only while it is true.
 pub const BRIDGES_LACK_CAPACITY: &str = "BridgesLackCapacity";
+/// The loss of one node would end all shards, although other nodes exist. This condition is present only while it is
+/// true.
+pub const SHARDS_SHARE_NODE: &str = "ShardsShareNode";
 /// Prosody or Jicofo of the shard runs on a cordoned node.
 pub const CORDONED: &str = "OnCordonedNode";
 /// A change is in progress.

@@ -64,6 +64,9 @@ pub const DRAIN_FINALIZER: &str = "apps.jit.si/drain";
 pub const JITSI_LABEL: &str = "apps.jit.si/jitsi";
 /// Label with the name of the shard.
 pub const SHARD_LABEL: &str = "apps.jit.si/shard";
+/// Label on the pods whose loss ends a shard of a Jitsi: Prosody, Jicofo and an only web server. Its value is the
+/// shard's [`SIGNALLING_REVISION`].
+pub const SIGNALLING_LABEL: &str = "apps.jit.si/signalling";
 /// Label on a shard's web Service that publishes the shard's state to the proxies: `ready`, `draining` or `down`.
 pub const SHARD_STATE_LABEL: &str = "apps.jit.si/shard-state";
 /// Label with the shard's region, for operators and scheduling rules.

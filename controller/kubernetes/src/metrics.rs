@@ -199,11 +199,11 @@ impl Metrics {
         }
     }
 
-    /// Returns the counter of a reconciler's failed list and watch requests. The first call creates the series with a
-    /// value of zero.
+    /// Returns the counter of a reconciler's errors with this reason. The first call creates the series with a value of
+    /// zero.
     #[doc(hidden)]
-    pub fn watch_failures(&self, kind: &str) -> IntCounter {
-        self.failures.with_label_values(&[kind, "watch"])
+    pub fn failures(&self, kind: &str, reason: &str) -> IntCounter {
+        self.failures.with_label_values(&[kind, reason])
     }
 
     /// Counts the outcome of a recording, if an event with this reason reports one.

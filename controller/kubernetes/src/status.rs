@@ -47,7 +47,7 @@ pub fn warnings(found: &[Problem]) -> Option<Fact> {
 }
 
 /// Converts condition values to Kubernetes conditions. A condition's `lastTransitionTime` changes when its status
-/// changes, and when a new rollout or the wait for a recorder begins.
+/// changes, and when a new rollout, the wait for a recorder or an overload begins.
 #[must_use]
 pub fn conditions(old: &[Condition], facts: Vec<Fact>, generation: Option<i64>, now: Timestamp) -> Vec<Condition> {
     facts
@@ -82,6 +82,8 @@ fn starts_again(before: &Condition, fact: &Fact, generation: Option<i64>) -> boo
         kinds::RECONCILING => before.observed_generation != generation,
         // The time for which all recorders were busy is no part of the next one's time to start.
         kinds::RECORDERS => before.reason == ALL_BUSY && fact.reason != ALL_BUSY,
+        // Other pods give way by the time for which the bridges have been overloaded.
+        kinds::BRIDGES_LACK_CAPACITY => before.reason != fact.reason,
         _ => false,
     }
 }

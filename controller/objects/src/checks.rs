@@ -3,6 +3,7 @@
 pub(crate) mod defaults;
 pub(crate) mod dependency;
 pub(crate) mod input;
+pub mod limit_range;
 pub(crate) mod pod;
 pub mod problems;
 pub(crate) mod quoting;

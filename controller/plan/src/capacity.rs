@@ -1,7 +1,8 @@
 //! Decides which pods of a Jitsi get the cluster's capacity if not all of them fit.
 //!
 //! A shard's *essential* pods are its Prosody, its Jicofo, one web server and one bridge. They come before further
-//! bridges, and those before idle recorders. A pod that is in use is never removed. Kubernetes' own preemption cannot
+//! bridges. If a shard's bridges are overloaded, its further ones come before idle recorders and before a shard that
+//! cannot start. A pod that is in use is never removed. Kubernetes' own preemption cannot
 //! promise that, because a pod's priority is fixed when it is created. Nor does it apply to quotas.
 //!
 //! Only the scheduler knows whether removing a pod helps. So while people can meet, idle pods give way only for
@@ -9,12 +10,12 @@
 
 use std::time::Duration;
 
-use controller_api::{JitsiShard, condition_types as types};
+use controller_api::{GroupKind, JitsiShard, ShardStatus, condition_types as types};
 use jiff::Timestamp;
 
 use crate::{
     recorders,
-    shards::{Health, true_for},
+    shards::{Health, OVERLOADED, overloaded_for, true_for},
 };
 
 /// Time for which idle pods stay away, which covers their shutdown and the scheduler's next try.
@@ -24,6 +25,8 @@ const ATTEMPT_INTERVAL: Duration = Duration::from_secs(1800);
 pub(crate) const SETTLING_TIME: Duration = Duration::from_secs(60);
 /// Time that a shard waits for a new node, or for an empty shard to make room, before a working shard gives up pods.
 const SHARD_PATIENCE: Duration = Duration::from_secs(240);
+/// The stress at which Jicofo considers a bridge overloaded.
+pub(crate) const OVERLOAD: f64 = 0.8;
 
 /// The status of a group whose idle pods have been removed.
 pub const GIVING_WAY: &str = "idle pods give way to pods that meetings need";
@@ -79,12 +82,21 @@ impl Placements {
     }
 }
 
+/// Returns the `reason` of a condition that [`Placements::condition`] has chosen for a shard with this status.
+pub fn reason(condition: &str, status: &ShardStatus) -> &'static str {
+    let bridges = status.groups.iter().find(|group| group.kind == GroupKind::Jvb);
+    let stress = bridges.and_then(|group| group.stress.as_ref()?.parse::<f64>().ok());
+    let is_overloaded = stress >= Some(OVERLOAD) && status.conferences != Some(0);
+
+    if condition == types::BRIDGES_LACK_CAPACITY && is_overloaded { OVERLOADED } else { "Insufficient" }
+}
+
 /// The most important thing that idle pods must give way to now.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Shortage {
     /// Nothing.
     None,
-    /// Further bridges.
+    /// Further bridges of a shard whose bridges are overloaded.
     Bridges,
     /// The essential pods of a shard, while another shard works.
     Shard,
@@ -107,14 +119,14 @@ impl Shortage {
 
         let staying = || shards.iter().filter(|shard| shard.metadata.deletion_timestamp.is_none());
         let in_service = || staying().filter(|shard| !shard.spec.drain && !shard.spec.standby);
-        let longest_wait = |kind| in_service().filter_map(|shard| true_for(shard, kind, now)).max();
+        let of_shard = in_service().filter_map(|shard| true_for(shard, types::LACKS_CAPACITY, now)).max();
+        let of_bridges = in_service().filter_map(|shard| overloaded_for(shard, now)).max();
 
-        let of_shard = longest_wait(types::LACKS_CAPACITY);
         if of_shard.is_some() && staying().all(|shard| Health::of(shard, now) > Health::Unknown) {
             Self::Outage
         } else if is_attempt_due(of_shard, SHARD_PATIENCE) {
             Self::Shard
-        } else if is_attempt_due(longest_wait(types::BRIDGES_LACK_CAPACITY), SETTLING_TIME) {
+        } else if is_attempt_due(of_bridges, SETTLING_TIME) {
             Self::Bridges
         } else {
             Self::None

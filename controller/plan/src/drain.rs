@@ -196,10 +196,7 @@ pub fn evaluate(memory: DrainState, input: &DrainInput<'_>) -> Outcome {
                 closed = quiet >= required && (pinned || input.told == Some(ShardState::Down));
 
                 if quiet < required {
-                    Progress::Waiting(format!(
-                        "the shard to stay empty for another {}",
-                        format_duration(required - quiet)
-                    ))
+                    Progress::Waiting(format!("the shard to stay empty for {}", format_duration(required)))
                 } else if pinned && !is_down_everywhere(input) {
                     Progress::Waiting("the proxies to stop routing idle rooms to the shard".to_owned())
                 } else {

@@ -11,7 +11,7 @@
 //!
 //! Two rules take precedence over all others. A busy recorder is not deleted until it reports that it has finished, its
 //! process has exited, or its node is gone. An unresponsive recorder is neither idle nor busy: it does not count as a
-//! spare, and is deleted only if its kubelet also reports it as not ready.
+//! spare, and is deleted only if its kubelet also reports it as not ready, and it cannot store a recording.
 
 mod act;
 pub mod mark;
@@ -104,6 +104,11 @@ impl Recorder {
     /// Returns whether the recorder was not in use when its node failed. Its last report may still be recent.
     fn is_lost_spare(&self) -> bool {
         self.unreachable && self.answer.is_none() && self.label.is_none_or(|label| label == Busy::Idle)
+    }
+
+    /// Returns whether the pod may have a recording that is not stored yet.
+    fn holds_recording(&self) -> bool {
+        self.label.is_some_and(|label| label != Busy::Idle) && self.outcome.is_none()
     }
 
     fn is_ready(&self) -> bool {

@@ -3,6 +3,7 @@
 //! Load-based scaling follows jitsi-autoscaler. The differences and their reasons are listed in the module of
 //! [`decide`] and in `docs/reference/parity.md`.
 //!
+//! - [`Measure`]: the load that one report shows.
 //! - [`samples`](Samples): recent load measurements, kept in the leader's memory.
 //! - [`periods`]: aggregation of samples by period.
 //! - [`load`]: jitsi-autoscaler's scaling rule.
@@ -15,6 +16,7 @@
 mod decision;
 pub mod full;
 pub mod load;
+mod measure;
 pub mod periods;
 #[cfg(test)]
 mod properties;
@@ -36,6 +38,7 @@ use jiff::Timestamp;
 pub(crate) use self::scale_down_guard::decide_by;
 pub use self::{
     decision::decide,
+    measure::Measure,
     proportional::Step,
     samples::{Samples, retention},
     scale_down_guard::decide_with_guard,

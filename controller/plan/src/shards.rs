@@ -37,7 +37,7 @@ use std::{
 
 use controller_api::Phase;
 
-pub(crate) use self::observed::true_for;
+pub(crate) use self::observed::{OVERLOADED, overloaded_for, true_for};
 use self::select::Selection;
 pub use self::{
     action::{Action, Plan},

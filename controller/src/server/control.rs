@@ -222,7 +222,7 @@ impl Setup<'_> {
             self.context.clone(),
         );
 
-        let watch_failures = self.context.metrics.watch_failures(T::NAME);
+        let watch_failures = self.context.metrics.failures(T::NAME, "watch");
         let results = results.for_each(|result| {
             if matches!(&result, Err(controller::Error::QueueError(error)) if is_expired(error)) {
                 self.stop(End::WatchExpired);
@@ -283,8 +283,14 @@ async fn timed<K: Kind, F: Future<Output = Result<Action, Error>> + Send + 'stat
 ) -> Result<Action, Error> {
     let start = tokio::time::Instant::now();
     let result = isolated(work).await;
-    let failure = result.as_ref().err().map(Error::label);
-    context.metrics.reconciled(K::NAME, start.elapsed(), failure);
+    match &result {
+        // It does not count as a failed reconcile, so it raises no alert.
+        Err(error) if error.is_expected() => {
+            context.metrics.reconciled(K::NAME, start.elapsed(), None);
+            context.metrics.failures(K::NAME, error.label()).inc();
+        }
+        result => context.metrics.reconciled(K::NAME, start.elapsed(), result.as_ref().err().map(Error::label)),
+    }
 
     if let Err(Error::Apply(error)) = &result
         && let Some(message) = error.refusal()

@@ -108,7 +108,8 @@ impl Watches<'_> {
     {
         let resource = plural(&api);
         let mut backoff = RETRY_BACKOFF;
-        let failures = self.context.metrics.watch_failures(if resource == "pods" { "Fleet" } else { "JitsiShard" });
+        let kind = if resource == "pods" { "Fleet" } else { "JitsiShard" };
+        let failures = self.context.metrics.failures(kind, "watch");
 
         loop {
             let started = Instant::now();

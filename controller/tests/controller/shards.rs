@@ -5,6 +5,7 @@ mod api_faults;
 mod availability;
 mod capacity;
 mod cordon;
+mod defaults;
 mod dial_in;
 pub(crate) mod drift;
 mod images;

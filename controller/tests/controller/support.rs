@@ -116,6 +116,11 @@ impl TestController {
         self
     }
 
+    /// Returns the metrics of the first controller.
+    pub(crate) fn metrics_text(&self) -> String {
+        self.controllers[0].metrics.text()
+    }
+
     /// Returns the value that the first controller exports for a shard.
     pub(crate) fn shard_metric(&self, shard: &str, name: &str) -> Option<f64> {
         let metrics = &self.controllers[0].metrics;

@@ -70,8 +70,8 @@ apiVersion: v1
 data:
   custom-jibri.conf: |
     jibri.api.http.external-api-host = "0.0.0.0"
-    jibri.ffmpeg.command-linux-recording = ${?jibri.ffmpeg.command-linux-recording} [
-      "-movflags", "+frag_keyframe+empty_moov+default_base_moof", "-frag_duration", "2000000", "-flush_packets", "1"
+    jibri.ffmpeg.command-linux-recording = ["sh", "/config/supervise.sh", "capture"] ${?jibri.ffmpeg.command-linux-recording} [
+      "-movflags", "MOVFLAGS", "-frag_duration", "2000000", "-flush_packets", "1"
     ]
   finalize.sh: |
     #!/bin/sh
@@ -85,6 +85,8 @@ data:
     # These follow the spec, so a retry gets corrected settings.
     current_script=/custom-finalize/finalize.sh
     current_bucket=/bucket/address
+    # The image trusts the certificate authorities that are mounted into it. The supervisor runs outside its services.
+    [ ! -r /run/ca/env ] || . /run/ca/env
 
     # Tells the controller that a recording waits here, and why. Nothing depends on it.
     say() {
@@ -213,12 +215,14 @@ data:
     #!/bin/sh
     # Follows a Jibri through its only session, and reports the outcome to the controller. If Jibri crashes, this script
     # stops the capture and stores the partial recording. The postStart hook runs `start`, and the preStop hook runs `stop`.
+    # Jibri starts ffmpeg through `capture`.
     #
     # The files in this directory survive a restart of the container:
     #   used, captured   Jibri has accepted a request; ffmpeg or the SIP client has run
     #   directory        the directory of the recording. Other directories may belong to recorders that share the volume
     #   result           the result of finalize.sh
     #   crash            how the session was interrupted
+    #   hybrid           ffmpeg can write the index of a fragmented file
     #   stopping, done   the pod is terminating; the outcome has been reported
     state=/run/roompin
     # Disk space in MiB that is kept free for the end of a recording.
@@ -250,6 +254,13 @@ data:
             case $output in /*) dirname "$output" >$state/directory ;; esac
             touch $state/used $state/captured
         fi
+    }
+
+    # Waits until the image has started Jibri, and then trusts the same certificate authorities.
+    load_authorities() {
+        until [ -e $state/used ] || curl -s -m 5 -o /dev/null http://localhost:2222/jibri/api/v1.0/health; do sleep 1; done
+        # shellcheck source=/dev/null
+        [ ! -r /run/ca/env ] || . /run/ca/env
     }
 
     # Reports whether the browser can open the public URL, until a session starts.
@@ -292,8 +303,8 @@ data:
         limit=${ROOMPIN_DISK_LIMIT:-0}
         [ "$limit" = 0 ] || [ $((limit - used)) -gt $((limit / 4 < reserve ? limit / 4 : reserve)) ] || return 0
 
-        # By default, the kubelet starts to evict at 15 % of free space, and first takes the pods that exceed their request.
-        [ "${ROOMPIN_DISK_REQUEST:-0}" -gt 0 ] && [ "$used" -ge "$ROOMPIN_DISK_REQUEST" ] && [ "$free" -lt $((size * 16 / 100)) ]
+        # By default, the kubelet starts to evict pods at 15 % of free space.
+        [ "$free" -lt $((size * ${ROOMPIN_DISK_FREE_PERCENT:-16} / 100)) ]
     }
 
     # On SIGTERM, ffmpeg completes its file. Jibri stores that, and reports an error, so that Jicofo tries another recorder.
@@ -409,11 +420,34 @@ data:
         done
     }
 
+    # ffmpeg has this flag since 7.1. `capture` cannot look for it, because `observe` would take that for a session.
+    detect_ffmpeg() {
+        if ffmpeg -h muxer=mp4 2>&1 | grep -q hybrid_fragmented; then touch $state/hybrid; fi
+    }
+
+    # Runs the command of ffmpeg. Without an index, a browser would fetch every fragment before it shows the first frame.
+    capture() {
+        flags=+frag_keyframe+empty_moov+default_base_moof
+        [ ! -e $state/hybrid ] || flags=+frag_keyframe+hybrid_fragmented
+
+        for argument; do
+            shift
+            [ "$argument" != MOVFLAGS ] || argument=$flags
+            set -- "$@" "$argument"
+        done
+        exec "$@"
+    }
+
     mkdir -p $state
     case $1 in
+        capture)
+            shift
+            capture "$@"
+            ;;
         start)
-            check_site &
-            check_bucket &
+            detect_ffmpeg
+            { load_authorities && check_site; } &
+            { load_authorities && check_bucket; } &
             supervise
             ;;
         stop)
@@ -612,7 +646,7 @@ apiVersion: apps/v1
 kind: Deployment
 metadata:
   annotations:
-    apps.jit.si/signalling-revision: 5af331a49203b0f7-734d4e375edf5765
+    apps.jit.si/signalling-revision: 5af331a49203b0f7-f21304fa68a7302a
   labels:
     app.kubernetes.io/component: jicofo
     app.kubernetes.io/instance: jitsi-sample-0
@@ -652,7 +686,91 @@ spec:
         app.kubernetes.io/part-of: jitsi
         apps.jit.si/jitsi: jitsi-sample
         apps.jit.si/shard: jitsi-sample-0
+        apps.jit.si/signalling: 5af331a49203b0f7-f21304fa68a7302a
     spec:
+      affinity:
+        podAffinity:
+          preferredDuringSchedulingIgnoredDuringExecution:
+          - podAffinityTerm:
+              labelSelector:
+                matchExpressions:
+                - key: apps.jit.si/shard
+                  operator: In
+                  values:
+                  - jitsi-sample-0
+                - key: app.kubernetes.io/component
+                  operator: In
+                  values:
+                  - prosody
+                  - jicofo
+              topologyKey: kubernetes.io/hostname
+            weight: 100
+        podAntiAffinity:
+          preferredDuringSchedulingIgnoredDuringExecution:
+          - podAffinityTerm:
+              labelSelector:
+                matchExpressions:
+                - key: apps.jit.si/jitsi
+                  operator: In
+                  values:
+                  - jitsi-sample
+                - key: apps.jit.si/shard
+                  operator: NotIn
+                  values:
+                  - jitsi-sample-0
+                - key: apps.jit.si/signalling
+                  operator: Exists
+              topologyKey: kubernetes.io/hostname
+            weight: 10
+          - podAffinityTerm:
+              labelSelector:
+                matchExpressions:
+                - key: apps.jit.si/jitsi
+                  operator: In
+                  values:
+                  - jitsi-sample
+                - key: apps.jit.si/shard
+                  operator: NotIn
+                  values:
+                  - jitsi-sample-0
+                - key: apps.jit.si/signalling
+                  operator: Exists
+              topologyKey: topology.kubernetes.io/zone
+            weight: 5
+          - podAffinityTerm:
+              labelSelector:
+                matchExpressions:
+                - key: apps.jit.si/jitsi
+                  operator: In
+                  values:
+                  - jitsi-sample
+                - key: apps.jit.si/shard
+                  operator: NotIn
+                  values:
+                  - jitsi-sample-0
+                - key: apps.jit.si/signalling
+                  operator: In
+                  values:
+                  - 5af331a49203b0f7-f21304fa68a7302a
+              topologyKey: kubernetes.io/hostname
+            weight: 10
+          - podAffinityTerm:
+              labelSelector:
+                matchExpressions:
+                - key: apps.jit.si/jitsi
+                  operator: In
+                  values:
+                  - jitsi-sample
+                - key: apps.jit.si/shard
+                  operator: NotIn
+                  values:
+                  - jitsi-sample-0
+                - key: apps.jit.si/signalling
+                  operator: In
+                  values:
+                  - 5af331a49203b0f7-f21304fa68a7302a
+              topologyKey: topology.kubernetes.io/zone
+            weight: 5
       automountServiceAccountToken: false
       containers:
       - env:
@@ -785,17 +903,91 @@ spec:
         app.kubernetes.io/part-of: jitsi
         apps.jit.si/jitsi: jitsi-sample
         apps.jit.si/shard: jitsi-sample-0
+        apps.jit.si/signalling: 5af331a49203b0f7-f21304fa68a7302a
     spec:
       affinity:
         podAffinity:
           preferredDuringSchedulingIgnoredDuringExecution:
           - podAffinityTerm:
               labelSelector:
-                matchLabels:
-                  app.kubernetes.io/component: prosody
-                  apps.jit.si/shard: jitsi-sample-0
+                matchExpressions:
+                - key: apps.jit.si/shard
+                  operator: In
+                  values:
+                  - jitsi-sample-0
+                - key: app.kubernetes.io/component
+                  operator: In
+                  values:
+                  - prosody
+                  - jicofo
               topologyKey: kubernetes.io/hostname
             weight: 100
+        podAntiAffinity:
+          preferredDuringSchedulingIgnoredDuringExecution:
+          - podAffinityTerm:
+              labelSelector:
+                matchExpressions:
+                - key: apps.jit.si/jitsi
+                  operator: In
+                  values:
+                  - jitsi-sample
+                - key: apps.jit.si/shard
+                  operator: NotIn
+                  values:
+                  - jitsi-sample-0
+                - key: apps.jit.si/signalling
+                  operator: Exists
+              topologyKey: kubernetes.io/hostname
+            weight: 10
+          - podAffinityTerm:
+              labelSelector:
+                matchExpressions:
+                - key: apps.jit.si/jitsi
+                  operator: In
+                  values:
+                  - jitsi-sample
+                - key: apps.jit.si/shard
+                  operator: NotIn
+                  values:
+                  - jitsi-sample-0
+                - key: apps.jit.si/signalling
+                  operator: Exists
+              topologyKey: topology.kubernetes.io/zone
+            weight: 5
+          - podAffinityTerm:
+              labelSelector:
+                matchExpressions:
+                - key: apps.jit.si/jitsi
+                  operator: In
+                  values:
+                  - jitsi-sample
+                - key: apps.jit.si/shard
+                  operator: NotIn
+                  values:
+                  - jitsi-sample-0
+                - key: apps.jit.si/signalling
+                  operator: In
+                  values:
+                  - 5af331a49203b0f7-f21304fa68a7302a
+              topologyKey: kubernetes.io/hostname
+            weight: 10
+          - podAffinityTerm:
+              labelSelector:
+                matchExpressions:
+                - key: apps.jit.si/jitsi
+                  operator: In
+                  values:
+                  - jitsi-sample
+                - key: apps.jit.si/shard
+                  operator: NotIn
+                  values:
+                  - jitsi-sample-0
+                - key: apps.jit.si/signalling
+                  operator: In
+                  values:
+                  - 5af331a49203b0f7-f21304fa68a7302a
+              topologyKey: topology.kubernetes.io/zone
+            weight: 5
       automountServiceAccountToken: false
       containers:
       - env:
@@ -2617,8 +2809,8 @@ kind: Pod
 metadata:
   annotations:
     apps.jit.si/env-checksum: 29b749e20ec657bb
-    apps.jit.si/files-checksum: c032164802cacc4b
-    apps.jit.si/template-revision: 2ec3e250a1b4e31d
+    apps.jit.si/files-checksum: 153d92f0cb5a94b2
+    apps.jit.si/template-revision: 866eccee93c1cf7c
     cluster-autoscaler.kubernetes.io/safe-to-evict: "true"
     karpenter.sh/do-not-disrupt: "false"
   labels:
@@ -2669,11 +2861,6 @@ spec:
         fieldRef:
           apiVersion: v1
           fieldPath: metadata.name
-    - name: ROOMPIN_DISK_REQUEST
-      valueFrom:
-        resourceFieldRef:
-          divisor: 1Mi
-          resource: requests.ephemeral-storage
     - name: ROOMPIN_DISK_LIMIT
       valueFrom:
         resourceFieldRef:
@@ -2828,7 +3015,7 @@ kind: Pod
 metadata:
   annotations:
     apps.jit.si/env-checksum: 29b749e20ec657bb
-    apps.jit.si/files-checksum: c032164802cacc4b
+    apps.jit.si/files-checksum: 153d92f0cb5a94b2
     apps.jit.si/protected-until: "1970-01-01T00:00:00Z"
     apps.jit.si/recording-outcome: ""
     apps.jit.si/template-revision: unsettled
@@ -2882,11 +3069,6 @@ spec:
         fieldRef:
           apiVersion: v1
           fieldPath: metadata.name
-    - name: ROOMPIN_DISK_REQUEST
-      valueFrom:
-        resourceFieldRef:
-          divisor: 1Mi
-          resource: requests.ephemeral-storage
     - name: ROOMPIN_DISK_LIMIT
       valueFrom:
         resourceFieldRef:
@@ -3045,7 +3227,7 @@ metadata:
   annotations:
     apps.jit.si/env-checksum: 29b749e20ec657bb
     apps.jit.si/first-port: "10000"
-    apps.jit.si/template-revision: 3f74ae57be3112ec
+    apps.jit.si/template-revision: e7c49b0190a97009
     cluster-autoscaler.kubernetes.io/safe-to-evict: "false"
     karpenter.sh/do-not-disrupt: "true"
   labels:
@@ -3128,7 +3310,10 @@ spec:
           key: JVB_AUTH_PASSWORD
           name: jitsi-sample-0-secrets
     - name: _JAVA_OPTIONS
-      value: -XX:-UseBASE64Intrinsics
+      value: >-
+        -Dvideobridge.load-management.load-measurements.load-measurement=packet-rate
+        -Dvideobridge.load-management.load-measurements.packet-rate.load-threshold=50000
+        -Dvideobridge.load-management.load-measurements.packet-rate.recovery-threshold=40000 -XX:-UseBASE64Intrinsics
     envFrom:
     - configMapRef:
         name: jitsi-sample-0-env
@@ -3183,6 +3368,7 @@ spec:
     resources:
       requests:
         cpu: 500m
+        ephemeral-storage: 500Mi
         memory: 2048Mi
     securityContext:
       allowPrivilegeEscalation: false
@@ -3316,7 +3502,10 @@ spec:
           key: JVB_AUTH_PASSWORD
           name: jitsi-sample-0-secrets
     - name: _JAVA_OPTIONS
-      value: -XX:-UseBASE64Intrinsics
+      value: >-
+        -Dvideobridge.load-management.load-measurements.load-measurement=packet-rate
+        -Dvideobridge.load-management.load-measurements.packet-rate.load-threshold=50000
+        -Dvideobridge.load-management.load-measurements.packet-rate.recovery-threshold=40000 -XX:-UseBASE64Intrinsics
     envFrom:
     - configMapRef:
         name: jitsi-sample-0-env
@@ -3371,6 +3560,7 @@ spec:
     resources:
       requests:
         cpu: 500m
+        ephemeral-storage: 500Mi
         memory: 2048Mi
     securityContext:
       allowPrivilegeEscalation: false
@@ -3878,7 +4068,7 @@ apiVersion: apps/v1
 kind: StatefulSet
 metadata:
   annotations:
-    apps.jit.si/signalling-revision: 5af331a49203b0f7-734d4e375edf5765
+    apps.jit.si/signalling-revision: 5af331a49203b0f7-f21304fa68a7302a
   labels:
     app.kubernetes.io/component: prosody
     app.kubernetes.io/instance: jitsi-sample-0
@@ -3918,7 +4108,91 @@ spec:
         app.kubernetes.io/part-of: jitsi
         apps.jit.si/jitsi: jitsi-sample
         apps.jit.si/shard: jitsi-sample-0
+        apps.jit.si/signalling: 5af331a49203b0f7-f21304fa68a7302a
     spec:
+      affinity:
+        podAffinity:
+          preferredDuringSchedulingIgnoredDuringExecution:
+          - podAffinityTerm:
+              labelSelector:
+                matchExpressions:
+                - key: apps.jit.si/shard
+                  operator: In
+                  values:
+                  - jitsi-sample-0
+                - key: app.kubernetes.io/component
+                  operator: In
+                  values:
+                  - prosody
+                  - jicofo
+              topologyKey: kubernetes.io/hostname
+            weight: 100
+        podAntiAffinity:
+          preferredDuringSchedulingIgnoredDuringExecution:
+          - podAffinityTerm:
+              labelSelector:
+                matchExpressions:
+                - key: apps.jit.si/jitsi
+                  operator: In
+                  values:
+                  - jitsi-sample
+                - key: apps.jit.si/shard
+                  operator: NotIn
+                  values:
+                  - jitsi-sample-0
+                - key: apps.jit.si/signalling
+                  operator: Exists
+              topologyKey: kubernetes.io/hostname
+            weight: 10
+          - podAffinityTerm:
+              labelSelector:
+                matchExpressions:
+                - key: apps.jit.si/jitsi
+                  operator: In
+                  values:
+                  - jitsi-sample
+                - key: apps.jit.si/shard
+                  operator: NotIn
+                  values:
+                  - jitsi-sample-0
+                - key: apps.jit.si/signalling
+                  operator: Exists
+              topologyKey: topology.kubernetes.io/zone
+            weight: 5
+          - podAffinityTerm:
+              labelSelector:
+                matchExpressions:
+                - key: apps.jit.si/jitsi
+                  operator: In
+                  values:
+                  - jitsi-sample
+                - key: apps.jit.si/shard
+                  operator: NotIn
+                  values:
+                  - jitsi-sample-0
+                - key: apps.jit.si/signalling
+                  operator: In
+                  values:
+                  - 5af331a49203b0f7-f21304fa68a7302a
+              topologyKey: kubernetes.io/hostname
+            weight: 10
+          - podAffinityTerm:
+              labelSelector:
+                matchExpressions:
+                - key: apps.jit.si/jitsi
+                  operator: In
+                  values:
+                  - jitsi-sample
+                - key: apps.jit.si/shard
+                  operator: NotIn
+                  values:
+                  - jitsi-sample-0
+                - key: apps.jit.si/signalling
+                  operator: In
+                  values:
+                  - 5af331a49203b0f7-f21304fa68a7302a
+              topologyKey: topology.kubernetes.io/zone
+            weight: 5
       automountServiceAccountToken: false
       containers:
       - env:

@@ -7,7 +7,8 @@ use controller_api::{
 };
 use controller_plan::{
     bridges::PodPhase,
-    recorders::{Recorder, SHORT_GRACE_SECS},
+    elapsed,
+    recorders::{REPORT_TIMEOUT, Recorder, SHORT_GRACE_SECS},
     report::{Busy, Report},
 };
 use jiff::Timestamp;
@@ -60,6 +61,14 @@ pub(crate) fn is_waiting(pod: &Pod) -> bool {
 /// Returns whether the pod has a recording on an unreachable node.
 pub(crate) fn is_stranded(pod: &Pod) -> bool {
     holds_recording(pod) && is_unreachable(PodView(pod))
+}
+
+/// Returns whether the pod has a recording that waits for an upload, for its node or for its container.
+pub(crate) fn is_at_risk(pod: &Pod, now: Timestamp) -> bool {
+    let view = PodView(pod);
+    let is_down = unready_since(view).is_some_and(|since| elapsed(since, now) > REPORT_TIMEOUT);
+
+    is_waiting(pod) || is_stranded(pod) || (holds_recording(pod) && is_down && !view.has_terminated())
 }
 
 /// Returns whether the pod's node is unreachable, without the permission to read nodes. Kubernetes then marks the pod

@@ -1,6 +1,6 @@
 //! The error type of all reconcilers.
 
-use crate::apply;
+use crate::{apply, observe::placement::exceeds_quota};
 
 /// Error that ends a reconcile.
 #[derive(Debug, thiserror::Error)]
@@ -25,6 +25,14 @@ pub enum Error {
 }
 
 impl Error {
+    /// Returns whether the error is part of normal operation: a concurrent write, or a full quota.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn is_expected(&self) -> bool {
+        let Self::Apply(error) = self else { return false };
+        error.is_conflict() || error.refusal().is_some_and(|text| exceeds_quota(&text))
+    }
+
     /// Returns the metric label value for this error.
     #[must_use]
     pub fn label(&self) -> &'static str {

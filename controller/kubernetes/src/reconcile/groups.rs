@@ -11,6 +11,7 @@ pub(super) mod balancer;
 mod bridges;
 mod capacity;
 mod context;
+mod create;
 mod daemon_set;
 mod group;
 mod jigasi;
@@ -42,7 +43,7 @@ use crate::{
     metrics::Observation,
     observe::{
         self, PodView,
-        recorder::{bucket_advice, is_stranded, is_waiting},
+        recorder::{bucket_advice, is_at_risk},
     },
 };
 
@@ -218,7 +219,7 @@ fn record_metrics(ctx: &GroupContext<'_>, groups: &[GroupStatus], highest_stress
     let observation = Observation {
         at: ctx.now,
         highest_stress,
-        waiting_recordings: ctx.pods.iter().map(|pod| u32::from(is_waiting(pod) || is_stranded(pod))).sum(),
+        waiting_recordings: ctx.pods.iter().map(|pod| u32::from(is_at_risk(pod, ctx.now))).sum(),
         is_bucket_unusable: ctx.pods.iter().any(|pod| bucket_advice(pod).is_some()),
         lacks_spare: has_conferences && groups.iter().any(lacks_spare),
     };

@@ -11,6 +11,7 @@ mod rollout;
 mod route;
 mod services;
 mod settings;
+mod shared_node;
 mod shared_objects;
 mod version;
 

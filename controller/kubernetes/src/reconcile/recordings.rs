@@ -5,6 +5,7 @@
 use controller_api::{BUCKET, GroupKind};
 use controller_objects::{build, model::ShardModel, resources::references::BUCKET_KEYS_VOLUME};
 use controller_plan::count;
+use jiff::Timestamp;
 use k8s_openapi::api::core::v1::Pod;
 use kube::{Api, ResourceExt, api::Patch};
 use serde_json::json;
@@ -14,14 +15,14 @@ use crate::{
     apply::{self, MANAGER, patching, write},
     observe::{
         PodView,
-        recorder::{bucket_advice, is_stranded, is_waiting},
+        recorder::{bucket_advice, is_at_risk, is_stranded, is_waiting},
     },
     status::{Fact, kinds},
 };
 
 /// Returns the `RecordingsAtRisk` condition, if it is true.
-pub(super) fn condition(pods: &[Pod]) -> Option<Fact> {
-    let waiting = pods.iter().filter(|pod| is_waiting(pod) || is_stranded(pod));
+pub(super) fn condition(pods: &[Pod], now: Timestamp) -> Option<Fact> {
+    let waiting = pods.iter().filter(|pod| is_at_risk(pod, now));
     let waiting: Vec<_> = waiting.map(ResourceExt::name_any).collect();
     let advice = pods.iter().find_map(bucket_advice);
 

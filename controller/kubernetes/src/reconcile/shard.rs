@@ -32,7 +32,7 @@ use controller_plan::{
     Note,
     drain::{self, Progress},
 };
-use kube::{Resource, ResourceExt, core::DeserializeGuard, runtime::controller::Action};
+use kube::{Api, Resource, ResourceExt, api::ObjectMeta, core::DeserializeGuard, runtime::controller::Action};
 
 pub use self::finalizer::release_shards_if_terminating;
 use self::{planning::ShardPlan, reconciler::ShardReconciler};
@@ -178,11 +178,32 @@ impl ShardReconciler<'_> {
 
         // The group reconciler owns `status.groups`, so that field is neither compared nor written here.
         let before = shard.status.clone().map(|before| ShardStatus { groups: Vec::new(), ..before });
-        let version = status::write(context, &**shard, before.as_ref(), status).await?;
+        let version = match status::write(context, &**shard, before.as_ref(), status).await {
+            // The end of a drain also depends on the groups, so it is decided again.
+            Err(Error::Apply(error)) if error.is_conflict() && !plan.drain.progress.is_over() => {
+                let Some(current) = self.with_current_groups().await? else { return Err(error.into()) };
+                status::write(context, &current, before.as_ref(), status).await?
+            }
+            result => result?,
+        };
 
         let notes = [plan.drain.notes.clone(), self.notes(status)].concat();
         context.events.publish(&shard.object_ref(&()), &notes).await;
         Ok(version)
+    }
+
+    /// Reads the shard again, and returns it if only the group reconciler has changed it since the reconcile began.
+    async fn with_current_groups(&self) -> Result<Option<JitsiShard>, Error> {
+        let api: Api<DeserializeGuard<JitsiShard>> =
+            Api::namespaced(self.context.client.clone(), &self.shard.namespace().unwrap_or_default());
+        let current = apply::read("get the JitsiShard", api.get_opt(&self.shard.name_any())).await?;
+
+        // The generation stands for the spec.
+        let rest = |shard: &JitsiShard| {
+            let metadata = ObjectMeta { resource_version: None, managed_fields: None, ..shard.metadata.clone() };
+            (metadata, ShardStatus { groups: Vec::new(), ..shard.status.clone().unwrap_or_default() })
+        };
+        Ok(current.and_then(|current| current.0.ok()).filter(|current| rest(current) == rest(&self.shard)))
     }
 
     /// Writes the objects, unless the shard is paused. Returns an action if the reconcile must end.

@@ -9,7 +9,7 @@ use super::{
 };
 use crate::{
     components,
-    model::ShardModel,
+    model::{Component, ShardModel},
     resources::{
         env::Variables,
         input::ShardContext,
@@ -17,7 +17,7 @@ use crate::{
         labels::{Target, with_common},
         monitor::pod_monitor,
         object::{Kinds, checksum},
-        overlay, policy,
+        overlay, placement, policy,
     },
 };
 
@@ -52,6 +52,7 @@ pub fn shard(input: ShardInput<'_>) -> ShardObjects {
         for object in definition.shard_objects(&context) {
             let mut object = with_common(model, object);
             if let Some(template) = object.pod_template_mut() {
+                placement::add(model, component, context.revision, template);
                 *template = shard.finish(component, std::mem::take(template));
             }
             objects.insert(component, object);
@@ -77,7 +78,7 @@ pub fn shared_env(model: &ShardModel) -> Variables {
 ///
 /// The shard's name is excluded, so that shards with the same spec have the same revision. The result continues with a
 /// hyphen and a second checksum. It covers Jicofo's Java option, and what only the shards of a Jitsi get: Roompin's
-/// Prosody module (the shard module), and Jicofo's load redistribution.
+/// Prosody module (the shard module), Jicofo's load redistribution, and the placement rule.
 pub fn signalling_revision(model: &ShardModel) -> String {
     let mut neutral = ShardModel { name: "shard".to_owned(), jitsi: None, ..model.clone() };
     if model.secret_is_ours {
@@ -99,11 +100,12 @@ pub fn signalling_revision(model: &ShardModel) -> String {
 
     neutral.jitsi = Some("jitsi".to_owned());
     let module = components::prosody::with_shard_module(&components::wire(&neutral)).ok().flatten();
-    format!("{revision}-{}", checksum(&(module, components::jicofo::LOAD_REDISTRIBUTION, java::OPTION)))
+    let placed = [Component::Prosody, Component::Jicofo].map(|component| placement::follows_rule(model, component));
+    format!("{revision}-{}", checksum(&(module, components::jicofo::LOAD_REDISTRIBUTION, java::OPTION, placed)))
 }
 
 /// Returns the part of a signalling revision that depends only on the spec. The rest covers what an update of the
-/// controller adds: the shard module, Jicofo's load redistribution and its Java option.
+/// controller adds: the shard module, Jicofo's load redistribution and Java option, and the placement rule.
 pub fn spec_revision(revision: &str) -> &str {
     revision.split_once('-').map_or(revision, |(first, _)| first)
 }

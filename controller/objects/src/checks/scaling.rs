@@ -4,7 +4,7 @@
 use std::time::Duration;
 
 use controller_api::{GroupKind, GroupSpec, JitsiShardSpec, ScalingSpec, ScheduleSpec, TimeText, parse_time};
-use controller_plan::scaling::{Basis, GroupModel, Options, Step};
+use controller_plan::scaling::{Basis, GroupModel, Measure, Options, Step};
 use jiff::Timestamp;
 
 use super::problems::Problems;
@@ -153,6 +153,25 @@ pub fn bridge_step(spec: &JitsiShardSpec) -> Step {
     let has_override = spec.groups.iter().any(|group| group.kind == GroupKind::Jvb);
 
     if is_explicit || has_override { Step::Fixed } else { Step::Proportional }
+}
+
+/// Returns how the load of a shard's bridges is measured. An operator's thresholds apply to the reported stress, as they
+/// do in jitsi-autoscaler.
+pub fn bridge_measure(spec: &JitsiShardSpec, packet_capacity: Option<f64>) -> Measure {
+    let scaling = spec.template.jvb.as_ref().and_then(|jvb| jvb.scaling.as_ref());
+    let has_threshold = scaling.is_some_and(|scaling| {
+        let periods = scaling.scheduled_scaling.iter().flat_map(|schedule| &schedule.periods);
+        let mut options = periods.map(|period| &period.scaling_options);
+
+        scaling.scale_up_threshold.or(scaling.scale_down_threshold).is_some()
+            || options.any(|options| options.scale_up_threshold.or(options.scale_down_threshold).is_some())
+    });
+
+    if has_threshold || bridge_step(spec) == Step::Fixed {
+        Measure::Reported
+    } else {
+        Measure::Participants { packet_capacity }
+    }
 }
 
 fn group_path(kind: GroupKind) -> String {

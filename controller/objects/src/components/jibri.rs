@@ -7,7 +7,7 @@
 //! The controller does not subscribe to Jibri's own webhooks, because a subscriber that refuses connections stops Jibri
 //! from recording.
 
-pub mod disk;
+mod disk;
 pub(crate) mod objects;
 mod validate;
 

@@ -11,6 +11,7 @@ mod heap;
 pub(crate) mod objects;
 pub(crate) mod routed;
 pub(crate) mod stop_hook;
+pub(crate) mod stress;
 mod validate;
 
 use controller_api::{JitsiSpec, ShardTemplate};

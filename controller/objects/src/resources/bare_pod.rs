@@ -3,7 +3,7 @@
 use controller_api::{ATTEMPT, DRAIN_REQUESTED, PROTECTED_UNTIL, SERVES, TEMPLATE_REVISION};
 use k8s_openapi::api::core::v1::{Pod, PodTemplateSpec};
 
-use super::labels::shard_meta;
+use super::{disk, labels::shard_meta};
 use crate::model::{Component, ShardModel};
 
 /// Seconds added to the shutdown timeout to get the termination grace period: a minute for Jicofo to move the remaining
@@ -72,5 +72,9 @@ pub(crate) fn bare(
     let mut spec = template.spec.unwrap_or_default();
     // A process that exits successfully stays stopped. One that crashes or is killed restarts in the same pod.
     spec.restart_policy = Some("OnFailure".to_owned());
+    if let Some(container) = spec.containers.first_mut() {
+        disk::request_by_default(container.resources.get_or_insert_default(), disk::FOR_CALLS);
+    }
+
     Pod { metadata, spec: Some(spec), status: None }
 }

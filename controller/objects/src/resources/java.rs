@@ -1,4 +1,4 @@
-//! The option that every Java program of a shard gets.
+//! Passes options to the Java programs of a shard.
 
 use k8s_openapi::api::core::v1::PodTemplateSpec;
 
@@ -13,8 +13,8 @@ pub(crate) const OPTION: &str = "-XX:-UseBASE64Intrinsics";
 /// the container's `env` would override.
 const VARIABLES: [&str; 3] = ["_JAVA_OPTIONS", "JAVA_TOOL_OPTIONS", "JDK_JAVA_OPTIONS"];
 
-/// Adds [`OPTION`] to the first variable that has no `valueFrom`, in front of the operator's own options.
-pub(super) fn add_option(model: &ShardModel, component: Component, template: &mut PodTemplateSpec) {
+/// Adds options to the first variable that has no `valueFrom`, in front of the operator's own options.
+pub(crate) fn add_options(model: &ShardModel, component: Component, options: &str, template: &mut PodTemplateSpec) {
     use Component::{Jibri, Jicofo, Jigasi, Jvb, SipJibri};
 
     if !matches!(component, Jicofo | Jvb | Jibri | SipJibri | Jigasi) {
@@ -24,7 +24,7 @@ pub(super) fn add_option(model: &ShardModel, component: Component, template: &mu
     let Some(container) = containers.find(|container| container.name == component.as_str()) else { return };
 
     for name in VARIABLES {
-        if env::prepend(container.env.get_or_insert_default(), name, OPTION, ' ', model.variables.get(name)) {
+        if env::prepend(container.env.get_or_insert_default(), name, options, ' ', model.variables.get(name)) {
             break;
         }
     }

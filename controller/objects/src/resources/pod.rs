@@ -8,7 +8,7 @@ mod affinity;
 mod probe;
 mod volume;
 
-pub(crate) use affinity::{anti_affinity, away_from, prefer_away_from, prefer_near};
+pub(crate) use affinity::{anti_affinity, away_from, prefer_away_from};
 use k8s_openapi::{
     api::core::v1::{
         Affinity, Capabilities, Container, ContainerPort, EnvFromSource, EnvVar, Lifecycle, Pod, PodSecurityContext,

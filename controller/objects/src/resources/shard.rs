@@ -117,7 +117,7 @@ impl<'a> WiredShard<'a> {
     /// Merges the overlays into a component's template. The Java option is added last, so that no overlay drops it.
     pub(crate) fn finish(&self, component: Component, template: PodTemplateSpec) -> PodTemplateSpec {
         let mut template = overlay::apply(&self.model.overlays, component, template);
-        java::add_option(self.model, component, &mut template);
+        java::add_options(self.model, component, java::OPTION, &mut template);
         template
     }
 }

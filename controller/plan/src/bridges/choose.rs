@@ -7,7 +7,7 @@ use jiff::Timestamp;
 use super::{
     BridgeStatus, Counts, Obstacle, PodPhase, Port, Rules, State, create, ports::SCHEDULING_TIMEOUT, reason, state,
 };
-use crate::{Note, elapsed, format_duration};
+use crate::{Note, elapsed};
 
 /// Reason of the event that is published when bridges on a cordoned node cannot be replaced.
 pub const NODE_DRAIN_BLOCKED: &str = "NodeDrainBlocked";
@@ -93,6 +93,7 @@ pub(super) fn choose(rules: &Rules, statuses: &[BridgeStatus<'_>], counts: Count
     let mut chooser = Chooser { rules, statuses, now, desired, free_slots, undrained: 0, choice };
 
     chooser.remove_requested();
+    chooser.cancel_withdrawn();
     if rules.launch {
         chooser.remove_unusable();
     }
@@ -144,6 +145,17 @@ impl<'a> Chooser<'a> {
         for (index, status) in self.undecided().collect::<Vec<_>>() {
             if status.bridge.asked && matches!(status.state, State::Starting | State::Active | State::Stuck) {
                 self.set_decision(index, self.removal(status, reason::ASKED));
+            }
+        }
+    }
+
+    /// Cancels the drains whose request has been withdrawn. A scale-down then removes the emptiest of the others.
+    fn cancel_withdrawn(&mut self) {
+        for (index, status) in self.undecided().collect::<Vec<_>>() {
+            let is_withdrawn = status.bridge.memory.reason.as_deref() == Some(reason::ASKED) && !status.bridge.asked;
+            let can_serve = status.bridge.pod == PodPhase::Ready && status.fits();
+            if status.state == State::Draining && is_withdrawn && can_serve {
+                self.set_decision(index, BridgeDecision::Undrain);
             }
         }
     }
@@ -233,8 +245,8 @@ impl<'a> Chooser<'a> {
                 self.rules.max
             ));
         }
-        if let Some(left) = create::next_retry(self.statuses, self.now) {
-            self.choice.waiting.push(format!("pods failed at startup; retrying in {}", format_duration(left)));
+        if let Some(time) = create::next_retry(self.statuses, self.now) {
+            self.choice.waiting.push(format!("pods failed at startup; retrying at {time:.0}"));
         }
     }
 

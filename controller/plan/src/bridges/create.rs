@@ -35,9 +35,9 @@ pub(super) fn in_backoff(status: &BridgeStatus<'_>, now: Timestamp) -> bool {
     remaining_backoff(status, now).is_some()
 }
 
-/// Returns the time until the earliest backoff expires.
-pub(super) fn next_retry(statuses: &[BridgeStatus<'_>], now: Timestamp) -> Option<Duration> {
-    statuses.iter().filter_map(|status| remaining_backoff(status, now)).min()
+/// Returns the time at which the earliest backoff expires.
+pub(super) fn next_retry(statuses: &[BridgeStatus<'_>], now: Timestamp) -> Option<Timestamp> {
+    now.checked_add(statuses.iter().filter_map(|status| remaining_backoff(status, now)).min()?).ok()
 }
 
 /// Returns actions that create up to `count` pods, limited by the number of unused pod names. `deleted` holds the names
@@ -70,8 +70,9 @@ pub(super) fn create_pods(
         .collect();
 
     // Ordinals stay below the maximum number of pods, so a controller with a stale view cannot exceed that maximum: the
-    // name that it chooses would already be in use.
-    (0..rules.max)
+    // name that it chooses would already be in use. A lost pod keeps its name, but does not count.
+    let lost = statuses.iter().filter(|status| status.state == State::Lost).count();
+    (0..usize::try_from(rules.max).unwrap_or(0) + lost)
         .map(|number| format!("{}-{number}", rules.prefix))
         .filter(|name| !taken.contains(name.as_str()))
         .take(usize::try_from(count).unwrap_or(0))

@@ -134,15 +134,19 @@ impl Lifecycle<'_> {
     /// preStop hook enables drain mode only once, and a reconcile whose cache did not show the deletion yet may have
     /// disabled it again.
     ///
-    /// The participants are moved when the node's deadline passes, not when the pod is deleted, because a node
-    /// autoscaler may delete the pod long before that deadline.
+    /// The participants are moved as in any other drain. Unless the policy is `AtOnce`, the deletion itself moves nobody,
+    /// because a node autoscaler may delete the pod long before the node's deadline.
     fn terminating(&mut self) {
         let accepts_conferences = self.status.fresh.is_some_and(|report| report.drain == Some(false));
         if accepts_conferences && self.status.people().is_some_and(|participants| participants > 0) {
             self.commands.push(Action::Drain { name: self.name() });
         }
 
-        let Some(deadline) = self.status.bridge.node_deadline else { return };
+        let deadline = match self.rules.move_endpoints {
+            MoveEndpoints::AtOnce => DRAIN_PROPAGATION_DELAY,
+            MoveEndpoints::Never if self.status.bridge.node_deadline.is_none() => return,
+            _ => self.rules.deadline_of(self.status.bridge),
+        };
         let started = *self.drain_state.drain_since.get_or_insert(self.now);
         if elapsed(started, self.now) >= deadline && !accepts_conferences {
             self.move_participants();

@@ -1,14 +1,16 @@
 //! Status messages that describe what a group of bridges is waiting for.
-
-use std::time::Duration;
+//!
+//! They give times instead of durations, because a message that changes every second would be written every second.
 
 use jiff::Timestamp;
 
 use super::{BridgeStatus, Obstacle, PodPhase, Rules, State, choose::GroupDecision, state::MAX_REPORT_AGE};
-use crate::{count, elapsed, format_duration};
+use crate::{count, elapsed};
 
 /// Maximum number of pod names in one message. Further pods are only counted.
 const MAX_NAMES: usize = 3;
+/// Number of participants who cannot be on a bridge without causing any stress.
+const NOTICEABLE_PARTICIPANTS: u64 = 25;
 
 /// Returns all status messages, most important first.
 pub(super) fn waiting(
@@ -19,20 +21,21 @@ pub(super) fn waiting(
 ) -> Vec<String> {
     let mut messages = choice.waiting.clone();
 
-    let unschedulable = statuses.iter().filter_map(|status| match status.bridge.pod {
-        PodPhase::Unschedulable(then) => Some(elapsed(then, now)),
-        _ => None,
-    });
-    let (number, longest) =
-        unschedulable.fold((0, Duration::ZERO), |(number, longest), time| (number + 1, time.max(longest)));
-    if number > 0 {
+    let unschedulable: Vec<_> = statuses
+        .iter()
+        .filter_map(|status| match status.bridge.pod {
+            PodPhase::Unschedulable(since) => Some(since),
+            _ => None,
+        })
+        .collect();
+    if let Some(since) = unschedulable.iter().min() {
         let port = statuses.iter().find_map(|status| {
             let port_conflict =
                 status.bridge.obstacle == Obstacle::Port && matches!(status.bridge.pod, PodPhase::Unschedulable(_));
             status.bridge.port.filter(|_| port_conflict).map(|port| port.number)
         });
         let why = port.map(|port| format!(": port {port} is in use")).unwrap_or_default();
-        messages.push(format!("{} unschedulable for {}{why}", count(number, "pod"), format_duration(longest)));
+        messages.push(format!("{} unschedulable since {since:.0}{why}", count(unschedulable.len() as u64, "pod")));
     }
 
     messages.extend(choice.lasting.iter().map(|note| note.text.clone()));
@@ -54,25 +57,25 @@ pub(super) fn waiting(
     let unhealthy = names(statuses, |status| status.fresh.is_some_and(|report| report.healthy == Some(false)));
     messages.extend(unhealthy.map(|names| format!("{names} reported an unhealthy status")));
 
-    messages.extend(describe_draining(rules, statuses, choice, now));
+    let unmeasured = names(statuses, |status| {
+        let has_no_stress = status.fresh.is_some_and(|report| report.stress.is_none_or(|stress| stress == 0.0));
+        has_no_stress && status.people() >= Some(NOTICEABLE_PARTICIPANTS)
+    });
+    messages.extend(unmeasured.map(|names| format!("{names} has participants but reports no stress")));
+
+    messages.extend(describe_draining(rules, statuses, choice));
     messages
 }
 
-/// Describes the draining and stopping bridges: their number, their participants and the time until the last deadline.
-fn describe_draining(
-    rules: &Rules,
-    statuses: &[BridgeStatus<'_>],
-    choice: &GroupDecision,
-    now: Timestamp,
-) -> Option<String> {
+/// Describes the draining and stopping bridges: their number, their participants and the last deadline.
+fn describe_draining(rules: &Rules, statuses: &[BridgeStatus<'_>], choice: &GroupDecision) -> Option<String> {
     let leaving: Vec<_> =
         statuses.iter().filter(|status| matches!(status.state, State::Draining | State::Stopping)).collect();
     let known: u64 = leaving.iter().filter_map(|status| status.people()).sum();
     let unknown = leaving.iter().filter(|status| status.people().is_none()).count();
-    let longest = leaving
+    let deadline = leaving
         .iter()
-        .filter_map(|status| Some((status.bridge.memory.drain_since?, rules.deadline_of(status.bridge))))
-        .map(|(then, deadline)| deadline.saturating_sub(elapsed(then, now)))
+        .filter_map(|status| status.bridge.memory.drain_since?.checked_add(rules.deadline_of(status.bridge)).ok())
         .max();
 
     let number = u64::try_from(leaving.len()).ok().filter(|number| *number > 0)?;
@@ -82,8 +85,8 @@ fn describe_draining(
     }
     if leaving.iter().any(|status| choice.waits_for(status)) {
         text += ", until they have left or been moved";
-    } else if let Some(longest) = longest {
-        text += &format!(", for {} at most", format_duration(longest));
+    } else if let Some(deadline) = deadline {
+        text += &format!(", until {deadline:.0} at the latest");
     }
     Some(text)
 }

@@ -107,10 +107,10 @@ impl BridgeStatus<'_> {
         matches!(self.state, State::Starting | State::Active)
     }
 
-    /// Returns whether the pod is not terminated, and so counts towards the maximum.
+    /// Returns whether the pod is neither terminated nor lost, and so counts towards the maximum.
     #[must_use]
     pub fn living(&self) -> bool {
-        self.state != State::Ended
+        !matches!(self.state, State::Ended | State::Lost)
     }
 }
 
@@ -140,10 +140,10 @@ impl Counts {
         self.starting + self.active
     }
 
-    /// Returns the number of pods that are not terminated, which [`super::Rules::max`] limits.
+    /// Returns the number of pods that are neither terminated nor lost, which [`super::Rules::max`] limits.
     #[must_use]
     pub fn living(&self) -> i32 {
-        self.starting + self.active + self.draining + self.stopping + self.stuck + self.lost
+        self.starting + self.active + self.draining + self.stopping + self.stuck
     }
 }
 

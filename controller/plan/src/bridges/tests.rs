@@ -196,7 +196,7 @@ fn each_pod_is_counted_in_one_state() {
     let counts = plan.counts;
     assert_eq!((counts.active, counts.starting, counts.draining, counts.stopping), (1, 1, 1, 1));
     assert_eq!((counts.stuck, counts.lost, counts.ended), (1, 1, 1));
-    assert_eq!((counts.counted(), counts.living()), (2, 6));
+    assert_eq!((counts.counted(), counts.living()), (2, 5));
     assert_eq!(plan.stands["x-jvb-5"], State::Lost);
     assert_eq!(super::counts(&bridges(text, 0), at(0)), counts);
 }
@@ -205,18 +205,20 @@ fn each_pod_is_counted_in_one_state() {
 fn status_lists_what_the_group_is_waiting_for() {
     let plan = plan_at(&rules(2, 3), &bridges("9 0", 10), 10);
     assert_eq!((summarize(&plan), &plan.waiting), (String::new(), &vec![]), "the group is in its desired state");
-    let mut all = bridges("5 5,said@-500 0,nodeless@40,new 7,drains@40", 100);
+    let mut all = bridges("5 5,said@-500 0,nodeless@40,new 7,drains@40 150", 100);
     all[0].report.as_mut().unwrap().healthy = Some(false);
-    let plan = plan_at(&rules(3, 9), &all, 100);
+    let plan = plan_at(&rules(4, 9), &all, 100);
     assert_eq!(
         plan.waiting,
         [
-            "1 pod unschedulable for 1m",
+            "1 pod unschedulable since 1971-01-01T00:00:40Z",
             "x-jvb-1 is ready but not reporting",
             "x-jvb-0 reported an unhealthy status",
-            "1 draining or stopping with 7 participants, for 59m at most",
+            "x-jvb-4 has participants but reports no stress",
+            "1 draining or stopping with 7 participants, until 1971-01-01T01:00:40Z at the latest",
         ]
     );
+    assert_eq!(plan_at(&rules(4, 9), &all, 101).waiting, plan.waiting, "the status has no running clock");
     // Unresponsive and unhealthy bridges are not drained. A drain is cancelled only if the bridge is needed.
     assert_eq!(summarize(&plan), "");
 }

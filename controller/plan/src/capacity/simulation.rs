@@ -167,3 +167,43 @@ fn replacement_gets_no_recorders_for_the_recordings_of_the_old_shard() {
     let new = *world.serving().last().unwrap();
     assert_eq!(world.cluster.of(new, Kind::Recorder).count(), 1);
 }
+
+/// Returns a site with two shards and their spares, on full nodes. Each shard has a meeting of this size.
+fn full_site(size: i64) -> World {
+    let mut world = World::new(0, &[10]);
+    world.controller.wanted = 2;
+    world.until(|world| world.cluster.spares().count() == 2);
+
+    (0..2).for_each(|_| world.people.add_meeting(size, world.cluster.now, MINUTE, 100 * MINUTE));
+    world
+}
+
+#[test]
+fn spares_give_way_only_to_overloaded_bridges() {
+    let mut busy = full_site(75);
+    while busy.cluster.now < 60 * MINUTE {
+        busy.tick();
+        assert_eq!(busy.cluster.spares().count(), 2);
+    }
+    assert!(busy.controller.desired_bridges() > 2);
+
+    let seconds = full_site(90).until(|world| world.cluster.running(Kind::Bridge).count() == 4);
+    assert!(seconds <= 5 * MINUTE, "{seconds} s");
+}
+
+#[test]
+fn shard_that_cannot_start_leaves_its_space_to_an_overloaded_one() {
+    // The node has room for one shard and its spare, and then for a further bridge or most of a second shard.
+    let mut world = World::new(0, &[7]);
+    world.until(|world| world.cluster.spares().count() == 1 && !world.serving().is_empty());
+    world.cluster.record(100 * MINUTE, &[]);
+    world.controller.wanted = 2;
+    let start = world.cluster.now;
+    world.until(|world| world.cluster.now == start + 10 * MINUTE);
+
+    let shard = world.serving()[0];
+    world.people.add_meeting(150, world.cluster.now, MINUTE, 100 * MINUTE);
+    let seconds =
+        world.until(|world| world.cluster.of(shard, Kind::Bridge).filter(|pod| pod.is_running()).count() == 2);
+    assert!(seconds <= 5 * MINUTE, "{seconds} s");
+}

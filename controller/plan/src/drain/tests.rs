@@ -43,7 +43,7 @@ fn assert_waiting(outcome: &Outcome, expected: &str) {
 #[test]
 fn shard_is_drained_after_fifteen_quiet_seconds() {
     let first = evaluate_at(DrainState::default(), &quiet(), 0);
-    assert_eq!(first.progress, Progress::Waiting("the shard to stay empty for another 15s".into()));
+    assert_eq!(first.progress, Progress::Waiting("the shard to stay empty for 15s".into()));
     let second = evaluate_at(first.memory, &quiet(), 14);
     assert!(!second.progress.is_over());
     let third = evaluate_at(second.memory, &quiet(), 15);
@@ -156,7 +156,7 @@ fn pause_keeps_the_deadline_and_restarts_the_quiet_period() {
     assert_eq!((&held.progress, held.deadline_at, held.notes.len()), (&Progress::Idle, Some(at(3600)), 0));
     let next = evaluate_at(held.memory, &quiet(), 1000);
     assert_eq!(next.deadline_at, Some(at(3600)));
-    assert_eq!(next.progress, Progress::Waiting("the shard to stay empty for another 15s".into()));
+    assert_eq!(next.progress, Progress::Waiting("the shard to stay empty for 15s".into()));
     assert_eq!(next.notes, [], "the event is not repeated");
     assert_eq!(hold(DrainState::default(), HOUR).deadline_at, None);
 }

@@ -156,9 +156,10 @@ fn classify(recorder: &Recorder, now: Timestamp) -> RecorderState {
     }
 }
 
-/// Classifies a busy recorder, which is either recording or waiting for its recording to be uploaded or collected.
+/// Classifies a busy recorder. It is either recording, or its recording waits for an upload, an operator or its node.
 fn busy(recorder: &Recorder) -> RecorderState {
-    if recorder.waits.is_some() && recorder.label == Some(Busy::Busy) {
+    let is_stranded = recorder.unreachable && recorder.answer.is_none();
+    if (recorder.waits.is_some() || is_stranded) && recorder.label == Some(Busy::Busy) {
         RecorderState::Waiting
     } else {
         RecorderState::Busy
@@ -187,7 +188,7 @@ fn classify_terminating(recorder: &Recorder, unready: Option<Duration>, now: Tim
     match latest_status(recorder, now) {
         _ if !recorder.lingers || unready.is_none_or(|time| time <= REPORT_TIMEOUT) => RecorderState::Leaving,
         Some((Busy::Expired, _)) => RecorderState::Over(DeleteReason::Expired),
-        None => RecorderState::Over(DeleteReason::Silent),
+        None if !recorder.holds_recording() => RecorderState::Over(DeleteReason::Silent),
         _ => RecorderState::Leaving,
     }
 }
@@ -203,17 +204,22 @@ fn classify_unresponsive(
     // The wait for a node is no part of the start.
     let started =
         if let PodPhase::Starting(since) = recorder.pod { since.max(recorder.created) } else { recorder.created };
+    // A container with the supervisor may only be slow to start, and stores the recording when it does.
+    let may_recover = |unready| recorder.reports_outcome || unready <= CRASH_RETENTION;
 
     match (recorder.pod, unready) {
         // No node fits the pod, and a replacement would be unschedulable too.
         (PodPhase::Unschedulable(_), _) if !ever_reported => RecorderState::Starting,
+        (_, Some(time)) if label == Some(Busy::Busy) && time > REPORT_TIMEOUT && may_recover(time) => {
+            RecorderState::Waiting
+        }
+        _ if label == Some(Busy::Expired) => classify_crashed(recorder, now),
         (_, Some(time)) if ever_reported && time > REPORT_TIMEOUT => RecorderState::Over(DeleteReason::Silent),
         (_, Some(_)) if !ever_reported && elapsed(started, now) > STARTUP_TIMEOUT => {
             RecorderState::Over(DeleteReason::Stuck)
         }
         (_, Some(_)) if !ever_reported => RecorderState::Starting,
         _ if label == Some(Busy::Busy) => busy(recorder),
-        _ if label == Some(Busy::Expired) => classify_crashed(recorder, now),
         // The pod is ready, but its first report has not arrived yet.
         (_, None) if !ever_reported && elapsed(recorder.created, now) <= REPORT_TIMEOUT => RecorderState::Starting,
         _ => RecorderState::Unknown,

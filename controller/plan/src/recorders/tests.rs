@@ -112,21 +112,26 @@ fn expired_exited_or_lost_recorder_is_deleted() {
 }
 
 #[test]
-fn unresponsive_busy_recorder_is_kept_while_its_pod_is_ready() {
+fn unresponsive_busy_recorder_is_kept() {
     let unresponsive = Recorder { report: report(Busy::Busy, 9999), answer: None, ..busy(0) };
     assert_eq!(state_of(&unresponsive), RecorderState::Busy);
-    // A pod may be not ready for a while before it is deleted, because the cause may be a full disk or a busy CPU.
+    // A pod may be not ready for a while before it is replaced, because the cause may be a full disk or a busy CPU.
     let unhealthy =
         |ago| Recorder { unready_since: Some(at(ago)), pod: PodPhase::Starting(at(ago)), ..unresponsive.clone() };
     assert_eq!(state_of(&unhealthy(180)), RecorderState::Busy);
-    assert_eq!(state_of(&unhealthy(181)), RecorderState::Over(DeleteReason::Silent));
+    assert_eq!(state_of(&unhealthy(181)), RecorderState::Waiting);
     assert_eq!(
         state_of(&Recorder { report: report(Busy::Busy, 180), ..unhealthy(9999) }),
         RecorderState::Busy,
         "the recorder still reports"
     );
     // The node controller marks all pods of an unreachable node as not ready, which says nothing about this recorder.
-    assert_eq!(state_of(&Recorder { unreachable: true, ..unhealthy(9999) }), RecorderState::Busy);
+    assert_eq!(state_of(&Recorder { unreachable: true, ..unhealthy(9999) }), RecorderState::Waiting);
+
+    // Without the supervisor, nothing will store the recording. An operator has a day to copy it.
+    let old = Recorder { created: at(99_999), ..unhealthy(90_000) };
+    assert_eq!(state_of(&old), RecorderState::Over(DeleteReason::Silent));
+    assert_eq!(state_of(&Recorder { reports_outcome: true, ..old }), RecorderState::Waiting);
 }
 
 #[test]

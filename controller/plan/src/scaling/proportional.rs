@@ -5,12 +5,14 @@
 
 use std::time::Duration;
 
+use jiff::Timestamp;
+
 use super::{
     Basis, GroupModel, Options, ScalingInput,
     periods::{Period, periods},
     samples,
 };
-use crate::format_duration;
+use crate::{bridges::MAX_REPORT_AGE, elapsed, format_duration};
 
 /// Fraction by which the load of the remaining instances must stay below the scale-up threshold, because load is never
 /// spread quite evenly.
@@ -52,13 +54,16 @@ pub(super) struct Target {
     pub(super) periods: Vec<Period>,
 }
 
-/// Returns the count that the load needs, if it has been above `desired` in two short intervals.
+/// Returns the count that the load needs, if it has been above `desired` in the last two polls.
 pub(super) fn scale_up(input: &ScalingInput<'_>, options: &Options, desired: i32) -> Option<Target> {
     let interval = (options.period / 6).max(MIN_INTERVAL);
-    let periods = periods(input.samples, Basis::Stress, interval, 2, input.now);
+    let (polled_at, last) = last_poll(input, interval, input.now)?;
+    let (_, previous) = last_poll(input, interval, polled_at.checked_sub(interval).ok()?)?;
+
+    let periods = vec![last, previous];
     let total = totals(&periods, 0)?.into_iter().reduce(f64::min)?;
 
-    let reporting = periods.first()?.instances;
+    let reporting = last.instances;
     let limit = i32::try_from(reporting + reporting.max(MIN_GROWTH_LIMIT)).ok()?;
     let rise = expected_rise(input, options, total);
     let count = needed(total + rise, options.up_threshold, options.max.min(limit));
@@ -66,6 +71,17 @@ pub(super) fn scale_up(input: &ScalingInput<'_>, options: &Options, desired: i32
     let why =
         format!("a total stress of {total:.2}, rising by {rise:.2}, reaches {} per instance", options.up_threshold);
     (count > desired).then_some(Target { count, why, periods })
+}
+
+/// Returns the time of the last poll that was not after `until`, and the load in the `interval` that it ends.
+fn last_poll(input: &ScalingInput<'_>, interval: Duration, until: Timestamp) -> Option<(Timestamp, Period)> {
+    let at = input.samples.iter().map(|sample| sample.at).filter(|at| *at <= until).max()?;
+    if elapsed(at, until) > MAX_REPORT_AGE {
+        return None;
+    }
+
+    // The second period stands in for an instance that has missed this poll.
+    Some((at, *periods(input.samples, Basis::Stress, interval, 2, at).first()?))
 }
 
 /// Returns the load that may arrive while a new instance starts: as much as in the last period, up to one instance's.
@@ -112,8 +128,6 @@ fn needed(total: f64, stress: f64, max: i32) -> i32 {
 
 #[cfg(test)]
 mod tests {
-    use jiff::Timestamp;
-
     use super::*;
     use crate::scaling::{Sample, ScalingState, decide_by, testing::bridges};
 
@@ -159,6 +173,22 @@ mod tests {
         ] {
             assert_eq!(next(Step::Proportional, size, stresses, seconds, has_grace), expected, "{case}");
         }
+    }
+
+    #[test]
+    fn scale_up_needs_two_polls_however_slow_they_are() {
+        let next = |ages: &[i64]| {
+            let time = |age| Timestamp::from_second(NOW - age).unwrap();
+            let samples: Vec<_> =
+                ages.iter().map(|age| Sample { instance: "a".to_owned(), at: time(*age), value: 1.5 }).collect();
+            let memory = &ScalingState { desired: Some(2), ..ScalingState::default() };
+            let input = ScalingInput { model: &bridges(), memory, count: 2, busy: 0, samples: &samples, now: time(0) };
+
+            decide_by(Step::Proportional, &input).desired
+        };
+
+        assert_eq!([next(&[0, 10]), next(&[0, 64]), next(&[25, 50])], [3; 3]);
+        assert_eq!([next(&[0]), next(&[0, 5]), next(&[0, 600]), next(&[600, 610])], [2; 4]);
     }
 
     #[test]

@@ -14,6 +14,8 @@ use crate::{elapsed, recording::Recording, verdict::Verdict};
 pub const NODE_UNREACHABLE: &str = "NodeUnreachable";
 /// The `reason` of the condition `OnCordonedNode` when the node's machine is about to be terminated.
 pub const NODE_INTERRUPTED: &str = "Interrupted";
+/// The `reason` of the condition `BridgesLackCapacity` while the bridges that run are overloaded.
+pub(crate) const OVERLOADED: &str = "Overloaded";
 
 /// Time after which a failing shard counts as lost and is replaced. Restarting a container or replacing a bridge takes
 /// less time than this.
@@ -100,6 +102,8 @@ pub struct Observed {
     pub(super) is_stalled: bool,
     /// The time for which the shard's essential pods have not fitted into the cluster.
     pub(super) lacks_capacity_for: Option<Duration>,
+    /// The time for which the shard's bridges have been overloaded while further ones have not fitted.
+    pub(super) overloaded_for: Option<Duration>,
     pub(super) recording: Recording,
     /// The size with which each scaling group of a replacement starts.
     pub(super) sizes: BTreeMap<GroupKind, i32>,
@@ -157,6 +161,7 @@ impl Observed {
             is_stalled: condition(resource, types::STALLED, now)
                 .is_some_and(|stalled| stalled.reason == "RolloutStuck"),
             lacks_capacity_for: true_for(resource, types::LACKS_CAPACITY, now),
+            overloaded_for: overloaded_for(resource, now),
             recording: Recording::of(resource, now),
             sizes: groups.map(|group| (group.kind, successor_size(group))).collect(),
             revision: running_revision.cloned(),
@@ -273,6 +278,7 @@ impl From<Shard> for Observed {
             is_copy: false,
             is_stalled: false,
             lacks_capacity_for: None,
+            overloaded_for: None,
             recording: Recording::default(),
             sizes: BTreeMap::new(),
             revision: None,
@@ -301,6 +307,12 @@ fn condition<'a>(resource: &'a JitsiShard, kind: &str, now: Timestamp) -> Option
 /// Returns the time for which a condition has been true.
 pub(crate) fn true_for(resource: &JitsiShard, kind: &str, now: Timestamp) -> Option<Duration> {
     condition(resource, kind, now).filter(|found| found.is_true).map(|found| found.age)
+}
+
+/// Returns the time for which a shard's bridges have been overloaded while further ones have not fitted.
+pub(crate) fn overloaded_for(resource: &JitsiShard, now: Timestamp) -> Option<Duration> {
+    let found = condition(resource, types::BRIDGES_LACK_CAPACITY, now)?;
+    (found.is_true && found.reason == OVERLOADED).then_some(found.age)
 }
 
 /// Returns the conditions of the components that have failed.

@@ -1,4 +1,4 @@
-//! Makes room for a new shard or a proxy that does not fit into the cluster.
+//! Makes room for a new shard, a proxy or a bridge that does not fit into the cluster.
 
 use std::time::Duration;
 
@@ -21,14 +21,15 @@ impl Observed {
 }
 
 impl Selection<'_> {
-    /// Returns whether new shards must leave the free capacity to a proxy. The pending pods of a new shard take whatever
-    /// a restarting proxy releases. The proxy may never fit, so it has priority only during an attempt.
-    pub(super) fn must_yield_to_proxy(&self, proxy_wait: Option<Duration>) -> bool {
-        is_attempt_due(proxy_wait, Duration::ZERO) && self.kept().any(|shard| shard.health.works())
+    /// Returns whether new shards must leave the free capacity to a pod that running meetings need: a proxy, or a bridge
+    /// that relieves overloaded ones. That pod may never fit, so it has priority only during an attempt.
+    pub(super) fn must_yield(&self, proxy_wait: Option<Duration>) -> bool {
+        let mut working = self.kept().filter(|shard| shard.health.works());
+        working.any(|shard| [proxy_wait, shard.overloaded_for].iter().any(|wait| is_attempt_due(*wait, Duration::ZERO)))
     }
 
     /// Gives up a new shard that holds capacity, but cannot start.
-    pub(super) fn make_room_for_proxy(&mut self) {
+    pub(super) fn make_room_for_meetings(&mut self) {
         let last = self.targets.iter().rposition(|shard| shard.awaits_room());
         self.gives_way = last.map(|index| self.targets.remove(index));
     }
@@ -45,14 +46,19 @@ impl Selection<'_> {
 
         // The new shard may never fit, so at most one shard is missing at a time.
         let serving = || self.kept().filter(|shard| shard.health == Health::Serving);
-        let is_dispensable =
-            |old: &Observed| serving().filter(|kept| kept.records_like(old)).count() >= wanted.shards.max(2);
+        let is_dispensable = |old: &Observed| {
+            let alternatives = serving().filter(|kept| kept.records_like(old)).count();
+            match old.health {
+                Health::Serving => alternatives >= wanted.shards.max(2),
+                // The proxies send it no rooms, so it is missing already.
+                _ => old.is_refused && alternatives > 0,
+            }
+        };
         if shards.iter().any(|shard| shard.is_leaving() && shard.is_empty()) {
             return;
         }
 
-        let empty =
-            self.interim.iter().rposition(|old| old.health == Health::Serving && old.is_empty() && is_dispensable(old));
+        let empty = self.interim.iter().rposition(|old| old.is_empty() && is_dispensable(old));
         self.gives_way = empty.map(|index| self.interim.remove(index));
     }
 

@@ -16,7 +16,7 @@ pub(super) struct Selection<'a> {
     fallback: Option<&'a Observed>,
     /// Active shards that are not needed, with the least useful last.
     pub(super) surplus: Vec<&'a Observed>,
-    /// A shard that is removed so that a new one or a proxy fits.
+    /// A shard that is removed so that a new one, a proxy or a bridge fits.
     pub(super) gives_way: Option<&'a Observed>,
     /// Number of shards to create from the current template.
     pub(super) to_create: usize,
@@ -47,8 +47,8 @@ impl<'a> Selection<'a> {
             selection.fallback = ranked.into_iter().find(|shard| shard.health.works() && !shard.has_outdated_login);
         }
 
-        if selection.must_yield_to_proxy(proxy_wait) {
-            selection.make_room_for_proxy();
+        if selection.must_yield(proxy_wait) {
+            selection.make_room_for_meetings();
             return selection;
         }
 

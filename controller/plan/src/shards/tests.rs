@@ -319,3 +319,15 @@ fn proxy_has_priority_over_a_new_shard_during_an_attempt_while_a_shard_works() {
         assert_eq!(format!("{:?}", plan.actions), expected, "{text} after {seconds:?} s");
     }
 }
+
+#[test]
+fn empty_shard_that_the_proxies_refuse_makes_room_for_its_replacement() {
+    let mut shards = ["0,old", "1,old,40", "2,starts"].map(|text| Observed::from(shard(text)));
+    shards[0].shard.load = Some(Load { people: 0, conferences: 0 });
+    shards[0].apply_verdict(&crate::verdict::Verdict::Refused("it is evacuated".to_owned()));
+    shards[2].lacks_capacity_for = Some(crate::capacity::SETTLING_TIME);
+
+    let wanted = Wanted { shards: 2, ..Wanted::default() };
+    let (plan, _) = plan_with_proxy_wait(wanted, &shards, &Default::default(), None);
+    assert!(plan.actions.contains(&Action::Drain("x-0".to_owned())), "{:?}", plan.actions);
+}

@@ -9,6 +9,8 @@ keys=/bucket-keys
 # These follow the spec, so a retry gets corrected settings.
 current_script=/custom-finalize/finalize.sh
 current_bucket=/bucket/address
+# The image trusts the certificate authorities that are mounted into it. The supervisor runs outside its services.
+[ ! -r /run/ca/env ] || . /run/ca/env
 
 # Tells the controller that a recording waits here, and why. Nothing depends on it.
 say() {

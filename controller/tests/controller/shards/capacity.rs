@@ -92,7 +92,7 @@ async fn replacement_with_a_reused_name_ignores_the_pods_of_the_earlier_shard() 
     kit.wait_ready(2).await;
 
     for shard in [OLD, NEW] {
-        kit.instances.set(&format!("{shard}-jvb-0"), |bridge| bridge.stress = 1.5);
+        kit.instances.set(&format!("{shard}-jvb-0"), |bridge| (bridge.stress, bridge.participants) = (1.5, 150));
         wait_for_size(&kit, shard, GroupKind::Jvb, 3).await;
     }
 
@@ -207,7 +207,9 @@ async fn spare_of_another_shard_gives_way_to_a_bridge_within_a_quota() {
     })
     .await;
 
-    kit.instances.set(&format!("{OLD}-jvb-0"), |bridge| bridge.stress = 1.5);
+    kit.set_conferences(OLD, 6);
+    kit.instances.set(&format!("{OLD}-jvb-0"), |bridge| (bridge.stress, bridge.participants) = (2.5, 250));
     wait_for_size(&kit, OLD, GroupKind::Jvb, 3).await;
     wait_for_size(&kit, NEW, GroupKind::Jibri, 0).await;
+    assert!(!kit.metrics_text().contains("result=\"error\""), "a full quota is no error");
 }

@@ -403,10 +403,11 @@ groups:
 
       - alert: RoompinRecordingWaits
         expr: sum by (job) (roompin_controller_shard_waiting_recordings) > 0
+        for: 5m
         labels: {severity: warning}
         annotations:
-          summary: A finished recording managed by {{ $labels.job }} has not been stored.
-          description: The recording is still in its pod, because no bucket is configured, or the upload or the script fails.
+          summary: A recording managed by {{ $labels.job }} has not been stored.
+          description: It waits in its pod for a bucket, a script, its node or its container. The condition RecordingsAtRisk says which.
           runbook: docs/alerts.md#roompinrecordingwaits
           runbook_url: https://github.com/roompin/roompin/blob/HEAD/docs/alerts.md#roompinrecordingwaits
 

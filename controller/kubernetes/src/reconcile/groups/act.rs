@@ -7,7 +7,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use controller_api::{GroupKind, JITSI_LABEL, SERVES, SHARD_LABEL, STATE_LABEL};
-use controller_objects::build::{self, InstanceSettings};
+use controller_objects::{
+    build::{self, InstanceSettings},
+    resources::disk,
+};
 use controller_plan::{
     Note,
     bridges::{Action, BridgeDrainState, NODE_DRAIN_BLOCKED},
@@ -23,11 +26,12 @@ use serde_json::{Value, json};
 use super::{
     bridges,
     context::GroupContext,
+    create::{create, lacks_default_disk_space},
     group::{Group, GroupPlan, Member},
     pod_state,
 };
 use crate::{
-    apply::{self, MANAGER, creating, patching, read, write},
+    apply::{self, MANAGER, patching, read, write},
     audit,
     kube_client::pass,
     observe::{PodView, placement::has_no_other_node},
@@ -289,11 +293,12 @@ impl PlanExecutor<'_> {
             }
         };
 
-        let pod = build::passwords::read_from_copy(pod, ctx.model, ctx.passwords);
-        let params = creating(MANAGER);
-        let what = format!("create Pod {}", settings.name);
+        let mut pod = build::passwords::read_from_copy(pod, ctx.model, ctx.passwords);
+        if self.members.values().any(|member| lacks_default_disk_space(member.pod)) {
+            disk::remove_default_request(&mut pod);
+        }
 
-        let created = match write(&ctx.context.leadership, &what, self.api.create(&params, &pod)).await {
+        let created = match create(ctx, MANAGER, pod).await {
             Ok(created) => created,
             // Another replica created the pod, or an earlier attempt succeeded and its response was lost.
             Err(error) if error.is_already_exists() => return Ok(()),

@@ -5,7 +5,7 @@ use std::time::Duration;
 use controller_api::{ExposureType, GroupKind, JITSI_LABEL, JitsiShard, SHARD_LABEL};
 use controller_objects::{
     build::{self, BalancerAddress, Component, InstanceSettings},
-    checks::scaling::bridge_step,
+    checks::scaling::{bridge_measure, bridge_step},
     validate::Strategy,
 };
 use controller_plan::bridges::Rules;
@@ -70,6 +70,7 @@ pub(super) async fn group<'a>(ctx: &GroupContext<'a>) -> Result<Option<Group<'a>
         kind: GroupKind::Jvb,
         scaling,
         step: bridge_step(&ctx.shard.spec),
+        measure: bridge_measure(&ctx.shard.spec, build::packet_capacity(bridges)),
         user_annotations: &bridges.pod.annotations,
         revision: build::bridge_revision(ctx.model),
         serves: served_shards(ctx).await?,

@@ -14,7 +14,7 @@ use controller_plan::{
     bridges::{self, Bridge, BridgeDrainState, BridgeStatus, MAX_REPORT_AGE, Plan, Rules, State},
     capacity::Allowance,
     report::Report,
-    scaling::{GroupModel, Options, Sample, Step, read_state, write_state},
+    scaling::{GroupModel, Measure, Options, Sample, Step, read_state, write_state},
 };
 use controller_rest::audit::Entry;
 use futures_util::{StreamExt, stream};
@@ -38,6 +38,7 @@ pub(super) struct Group<'a> {
     pub(super) kind: GroupKind,
     pub(super) scaling: GroupModel,
     pub(super) step: Step,
+    pub(super) measure: Measure,
     /// Pod annotations that the user specified.
     pub(super) user_annotations: &'a BTreeMap<String, String>,
     /// Checksum of the pod template.
@@ -234,7 +235,7 @@ fn samples(ctx: &GroupContext<'_>, group: &Group<'_>, bridges: &[Bridge]) -> Vec
     let works = |bridge: &&Bridge| bridge.pod == bridges::PodPhase::Ready && stays(bridge);
     let new = bridges.iter().filter(works).filter_map(|bridge| {
         let report = bridge.report.as_ref()?;
-        Some(Sample { instance: bridge.uid.clone(), at: report.at?, value: report.stress? })
+        Some(Sample { instance: bridge.uid.clone(), at: report.at?, value: group.measure.load(report)? })
     });
 
     let shard = shard_uid(ctx);

@@ -9,7 +9,7 @@ use controller_api::{GroupKind, MoveEndpoints};
 use controller_objects::build::{self, BalancerAddress, Component};
 use controller_plan::{
     bridges::Rules,
-    scaling::{GroupModel, Step},
+    scaling::{GroupModel, Measure, Step},
 };
 
 use super::{
@@ -31,6 +31,7 @@ pub(super) fn group<'a>(ctx: &GroupContext<'a>) -> Option<Group<'a>> {
     Some(Group {
         kind: GroupKind::Jigasi,
         step: Step::Fixed,
+        measure: Measure::Reported,
         user_annotations: &jigasi.pod.annotations,
         revision: build::jigasi_revision(ctx.model, jigasi),
         serves: Vec::new(),
@@ -58,6 +59,7 @@ fn disabled_group<'a>(ctx: &GroupContext<'a>) -> Option<Group<'a>> {
     Some(Group {
         kind: GroupKind::Jigasi,
         step: Step::Fixed,
+        measure: Measure::Reported,
         user_annotations: &ctx.model.bridges.pod.annotations,
         revision: String::new(),
         serves: Vec::new(),

@@ -18,6 +18,7 @@ use k8s_openapi::api::core::v1::Pod;
 use kube::ResourceExt;
 use serde_json::{Map, Value, json};
 
+use super::create::lacks_default_disk_space;
 use crate::{observe::PodView, reconcile::nodes::NodeState};
 
 /// Annotation that tells cluster autoscalers whether they may evict the pod.
@@ -116,6 +117,8 @@ pub(super) fn bridge(
     let address_current =
         addresses.is_empty() || advertised.split(',').any(|one| addresses.iter().any(|address| address == one));
 
+    let is_current = !desired.settled || (revision_current && port_in_range && address_current);
+
     let state_label = view.label(STATE_LABEL);
     let has_served = pod_phase == PodPhase::Ready
         || polled_report.is_some()
@@ -132,7 +135,7 @@ pub(super) fn bridge(
         pod: pod_phase,
         obstacle: obstacle(view.scheduler_message()),
         deleting: view.is_deleting(),
-        current: !desired.settled || (revision_current && port_in_range && address_current),
+        current: is_current && !lacks_default_disk_space(pod),
         cordoned: node_state.cordoned,
         node_deadline: drain_time(view, node_state, desired.node_drain_deadline),
         lost: if node_state.gone { Some(created) } else { node_state.unreachable_since },

@@ -1,8 +1,9 @@
 //! The state that one reconcile of a Jitsi resource reads, and the ordinals, regions and specs derived from it.
 
-use controller_api::{JITSI_LABEL, Jitsi, JitsiShard, JitsiShardSpec, SHARD_LABEL};
+use controller_api::{JITSI_LABEL, Jitsi, JitsiShard, JitsiShardSpec, SHARD_LABEL, SIGNALLING_LABEL};
 use controller_objects::{
     build::{self, signalling_revision},
+    checks::limit_range,
     resources::secrets::{jigasi_secret_name, shard_key_name},
     validate::{self, JitsiModel, ShardModel},
 };
@@ -19,7 +20,7 @@ use crate::{
     kube_client::pass,
     observe,
     reconcile::{Context, Error, retained::is_retained},
-    status::Rejection,
+    status::{Fact, Rejection},
 };
 
 /// State of one reconcile of a Jitsi resource.
@@ -41,6 +42,8 @@ pub(super) struct JitsiReconciler<'a> {
     pub(super) proxies: Option<ProxyViews>,
     /// The recorders of all shards, including deleted ones.
     pub(super) recorders: Vec<Pod>,
+    /// The `ShardsShareNode` condition, if it is true.
+    pub(super) shared_node: Option<Fact>,
 }
 
 impl<'a> JitsiReconciler<'a> {
@@ -85,6 +88,8 @@ impl<'a> JitsiReconciler<'a> {
 
         let selector = format!("{JITSI_LABEL}={},app.kubernetes.io/component=jibri", model.name);
         let recorders = observe::pods(&context.client, &model.namespace, &selector).await?;
+        let selector = format!("{JITSI_LABEL}={},{SIGNALLING_LABEL}", model.name);
+        let signalling = observe::pods(&context.client, &model.namespace, &selector).await?;
 
         let mut reconciler = Self {
             context,
@@ -98,9 +103,14 @@ impl<'a> JitsiReconciler<'a> {
             reserved_names,
             proxies,
             recorders,
+            shared_node: None,
         };
         reconciler.live.has_calls = reconciler.may_have_calls();
         reconciler.model.warnings.extend(apply::drift::warnings(&reconciler.live));
+
+        let pods: Vec<_> = signalling.iter().chain(&reconciler.recorders).collect();
+        reconciler.model.warnings.extend(limit_range::warnings(&pods));
+        reconciler.shared_node = reconciler.shared_node_condition(&signalling).await?;
         Ok(reconciler)
     }
 

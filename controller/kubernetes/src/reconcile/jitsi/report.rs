@@ -105,7 +105,8 @@ impl JitsiReconciler<'_> {
         facts.extend(self.proxy_condition(ready > 0));
         facts.extend(self.login_condition(view));
         facts.extend(route);
-        facts.extend(recordings::condition(&self.recorders));
+        facts.extend(recordings::condition(&self.recorders, self.context.now()));
+        facts.extend(self.shared_node.clone());
 
         let waiting_for = waiting_for.or(fault);
         let readiness = Readiness {

@@ -2,6 +2,7 @@
 
 use controller_api::GroupKind;
 use controller_objects::build::{self, Component};
+use controller_plan::capacity;
 use kube::ResourceExt;
 
 use super::reconciler::ShardReconciler;
@@ -27,6 +28,11 @@ impl ShardReconciler<'_> {
         let kind = placements.condition(bridges.map_or(0, |group| group.desired))?;
 
         let pods = if kind == kinds::LACKS_CAPACITY { "the pods that a meeting needs" } else { "further bridges" };
-        Some(Fact::new(kind, true, "Insufficient", format!("The nodes or a quota leave no room for {pods}.")))
+        Some(Fact::new(
+            kind,
+            true,
+            capacity::reason(kind, &self.status),
+            format!("The nodes or a quota leave no room for {pods}."),
+        ))
     }
 }

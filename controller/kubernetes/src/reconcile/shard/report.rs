@@ -220,7 +220,7 @@ impl ShardReconciler<'_> {
         [available, signalling, bridges, self.recorders_condition(), limited, cordoned, progressing, paused]
             .into_iter()
             .chain(self.capacity_condition())
-            .chain(recordings::condition(&self.observation.pods))
+            .chain(recordings::condition(&self.observation.pods, self.context.now()))
             .chain(warned)
             .collect()
     }

@@ -128,7 +128,7 @@
           preferredDuringSchedulingIgnoredDuringExecution:
           - podAffinityTerm:
               topologyKey: kubernetes.io/hostname
-              labelSelector: {matchLabels: {app.kubernetes.io/component: prosody}}
+              labelSelector: {matchExpressions: [{values: [meet-0]}, {values: [prosody, jicofo]}]}
   jvb:
     env: {JVB_ADVERTISE_IPS: 198.51.100.1}
     pod: {affinity: null}

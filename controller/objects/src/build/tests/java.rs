@@ -12,7 +12,8 @@ fn every_java_program_gets_the_option_whatever_its_tag() {
 
         let objects = all_objects(&jitsi);
         let pods = objects.iter().filter(|object| object.pod_template().is_some());
-        let with_option = pods.filter(|pod| variables(pod).get("_JAVA_OPTIONS") == Some(&json!(OPTION)));
+        let with_option =
+            pods.filter(|pod| variables(pod).get("_JAVA_OPTIONS").is_some_and(|all| all.to_string().contains(OPTION)));
         let names: BTreeSet<_> = with_option.map(|pod| container(pod)["name"].as_str().unwrap().to_owned()).collect();
         assert_eq!(Vec::from_iter(names), ["jibri", "jicofo", "jigasi", "jvb", "sip-jibri"], "{strategy}");
     }

@@ -29,10 +29,11 @@ const EXIT_MARGIN_SECONDS: i64 = 60;
 /// external APIs both bind to loopback. No other client may reach the external API, because it starts and stops
 /// recordings without authentication.
 ///
-/// ffmpeg writes the file in fragments of two seconds, so that it plays even if the process is killed.
+/// ffmpeg writes the file in fragments of two seconds, so that it plays even if the process is killed. It is started by
+/// `supervise.sh`, which replaces `MOVFLAGS` with the flags that this ffmpeg knows.
 const CONFIG: &str = r#"jibri.api.http.external-api-host = "0.0.0.0"
-jibri.ffmpeg.command-linux-recording = ${?jibri.ffmpeg.command-linux-recording} [
-  "-movflags", "+frag_keyframe+empty_moov+default_base_moof", "-frag_duration", "2000000", "-flush_packets", "1"
+jibri.ffmpeg.command-linux-recording = ["sh", "/config/supervise.sh", "capture"] ${?jibri.ffmpeg.command-linux-recording} [
+  "-movflags", "MOVFLAGS", "-frag_duration", "2000000", "-flush_packets", "1"
 ]
 "#;
 
@@ -188,7 +189,7 @@ pub(super) fn template(shard: &WiredShard<'_>, kind: GroupKind) -> Option<PodTem
         env.push(env::value(BREWERY_MUC, &env::with_references(room)));
     }
 
-    env.extend(disk::variables());
+    env.push(disk::limit_variable());
     env.extend(env::passwords(model, PASSWORDS));
     if let Some(bucket) = &recorders.bucket {
         env.push(env::secret("S3_ACCESS_KEY", &bucket.secret, "ACCESS_KEY"));

@@ -1,12 +1,14 @@
 #!/bin/sh
 # Follows a Jibri through its only session, and reports the outcome to the controller. If Jibri crashes, this script
 # stops the capture and stores the partial recording. The postStart hook runs `start`, and the preStop hook runs `stop`.
+# Jibri starts ffmpeg through `capture`.
 #
 # The files in this directory survive a restart of the container:
 #   used, captured   Jibri has accepted a request; ffmpeg or the SIP client has run
 #   directory        the directory of the recording. Other directories may belong to recorders that share the volume
 #   result           the result of finalize.sh
 #   crash            how the session was interrupted
+#   hybrid           ffmpeg can write the index of a fragmented file
 #   stopping, done   the pod is terminating; the outcome has been reported
 state=/run/roompin
 # Disk space in MiB that is kept free for the end of a recording.
@@ -38,6 +40,13 @@ observe() {
         case $output in /*) dirname "$output" >$state/directory ;; esac
         touch $state/used $state/captured
     fi
+}
+
+# Waits until the image has started Jibri, and then trusts the same certificate authorities.
+load_authorities() {
+    until [ -e $state/used ] || curl -s -m 5 -o /dev/null http://localhost:2222/jibri/api/v1.0/health; do sleep 1; done
+    # shellcheck source=/dev/null
+    [ ! -r /run/ca/env ] || . /run/ca/env
 }
 
 # Reports whether the browser can open the public URL, until a session starts.
@@ -80,8 +89,8 @@ END
     limit=${ROOMPIN_DISK_LIMIT:-0}
     [ "$limit" = 0 ] || [ $((limit - used)) -gt $((limit / 4 < reserve ? limit / 4 : reserve)) ] || return 0
 
-    # By default, the kubelet starts to evict at 15 % of free space, and first takes the pods that exceed their request.
-    [ "${ROOMPIN_DISK_REQUEST:-0}" -gt 0 ] && [ "$used" -ge "$ROOMPIN_DISK_REQUEST" ] && [ "$free" -lt $((size * 16 / 100)) ]
+    # By default, the kubelet starts to evict pods at 15 % of free space.
+    [ "$free" -lt $((size * ${ROOMPIN_DISK_FREE_PERCENT:-16} / 100)) ]
 }
 
 # On SIGTERM, ffmpeg completes its file. Jibri stores that, and reports an error, so that Jicofo tries another recorder.
@@ -197,11 +206,34 @@ shut_down() {
     done
 }
 
+# ffmpeg has this flag since 7.1. `capture` cannot look for it, because `observe` would take that for a session.
+detect_ffmpeg() {
+    if ffmpeg -h muxer=mp4 2>&1 | grep -q hybrid_fragmented; then touch $state/hybrid; fi
+}
+
+# Runs the command of ffmpeg. Without an index, a browser would fetch every fragment before it shows the first frame.
+capture() {
+    flags=+frag_keyframe+empty_moov+default_base_moof
+    [ ! -e $state/hybrid ] || flags=+frag_keyframe+hybrid_fragmented
+
+    for argument; do
+        shift
+        [ "$argument" != MOVFLAGS ] || argument=$flags
+        set -- "$@" "$argument"
+    done
+    exec "$@"
+}
+
 mkdir -p $state
 case $1 in
+    capture)
+        shift
+        capture "$@"
+        ;;
     start)
-        check_site &
-        check_bucket &
+        detect_ffmpeg
+        { load_authorities && check_site; } &
+        { load_authorities && check_bucket; } &
         supervise
         ;;
     stop)

@@ -1,4 +1,4 @@
-use std::{collections::BTreeMap, fs, process::Command, time::Duration};
+use std::{collections::BTreeMap, fs, path::Path, process::Command, time::Duration};
 
 use controller_api::{GroupKind, TEMPLATE_REVISION};
 use k8s_openapi::api::core::v1::Pod;
@@ -212,45 +212,74 @@ fn recording_ends_before_its_disk_space() {
         ("plenty", "empty-dir", 50_000, 9000, "90000", false),
         ("below a small limit", "empty-dir", 50_000, 70, "100", false),
         ("near a small limit", "empty-dir", 50_000, 76, "100", true),
-        ("a filling node, within the request", "empty-dir", 9000, 3000, "90000", false),
-        ("a filling node, above the request", "empty-dir", 15_500, 5000, "90000", true),
+        ("a node above the kubelet's threshold", "empty-dir", 16_500, 5000, "90000", false),
+        ("a small recording on a filling node", "empty-dir", 15_500, 100, "90000", true),
         ("a volume has no limit", "csi", 9000, 9000, "100", false),
         ("a full volume", "csi", 200, 10, "100", true),
     ] {
         let fakes = format!(
             "df() {{ echo 100000 {free} /storage; }}; du() {{ echo {used}; }}; findmnt() {{ echo kubernetes.io~{volume}; }}"
         );
-        let env = [("ROOMPIN_DISK_REQUEST", "4096"), ("ROOMPIN_DISK_LIMIT", limit)];
+        let env = [("ROOMPIN_DISK_LIMIT", limit)];
 
         assert_eq!(Shell::new("").run(&format!("{fakes}\n{functions}\nis_disk_short x"), &env), is_short, "{case}");
     }
 }
 
-#[tokio::test]
-#[ignore = "needs ffmpeg: make test-all"]
-async fn file_of_a_killed_ffmpeg_plays() {
+// Uses real processes.
+#[test]
+fn both_scripts_trust_the_authorities_of_the_image() {
+    let supervisor = format!("{}\nload_authorities; curl", supervisor_functions());
+
+    for script in [supervisor, format!("set -- --check-bucket\n{}", finalize())] {
+        let shell = Shell::new("");
+        fs::write(shell.path("authorities"), "export CURL_CA_BUNDLE=mine").unwrap();
+        fs::write(shell.path("curl"), "echo \"$CURL_CA_BUNDLE\" >$HERE/trusted").unwrap();
+
+        shell.run(&script.replace("/run/ca/env", "$HERE/authorities"), &BUCKET);
+        assert_eq!(shell.lines("trusted"), ["mine"]);
+    }
+}
+
+/// Records as Jibri does, ends ffmpeg with the signal, and returns the file's duration and whether it has fragments.
+async fn record(ffmpeg: &Path, signal: &str) -> (f64, bool) {
     let map = find(build_shard(&model(json!({})), None).all(), "ConfigMap", "x-0-jibri");
     let config = map["data"]["custom-jibri.conf"].as_str().unwrap();
-    let options: Vec<String> = serde_json::from_str(&config[config.find('[').unwrap()..]).unwrap();
+    let options: Vec<String> = serde_json::from_str(&config[config.rfind('[').unwrap()..]).unwrap();
     let directory = tempfile::tempdir().unwrap();
     let file = directory.path().join("talk.mp4");
 
-    let mut ffmpeg = Command::new("ffmpeg");
-    ffmpeg.args("-nostdin -v error -re -t 60 -f lavfi -i testsrc -preset ultrafast".split(' '));
-    let mut ffmpeg = ffmpeg.args(options).arg(&file).spawn().unwrap();
-    while fs::metadata(&file).map_or(0, |file| file.len()) < 100_000 && ffmpeg.try_wait().unwrap().is_none() {
+    let mut command = Command::new("sh");
+    let script = format!("{}\nstate=$0; detect_ffmpeg; capture \"$@\"", supervisor_functions());
+    command.env("PATH", format!("{}:/usr/bin", ffmpeg.display())).arg("-c").arg(script).arg(directory.path());
+    command.args("ffmpeg -nostdin -v error -re -t 60 -f lavfi -i testsrc -preset ultrafast".split(' '));
+    let mut capture = command.args(options).arg(&file).spawn().unwrap();
+    while fs::metadata(&file).map_or(0, |file| file.len()) < 100_000 && capture.try_wait().unwrap().is_none() {
         tokio::time::sleep(Duration::from_millis(100)).await;
     }
-    ffmpeg.kill().unwrap();
-    assert!(!ffmpeg.wait().unwrap().success(), "ffmpeg has completed its file");
+    assert!(Command::new("kill").args([signal, &capture.id().to_string()]).status().unwrap().success());
+    capture.wait().unwrap();
 
     let mut ffprobe = Command::new("ffprobe");
     let output =
-        ffprobe.args("-v error -show_entries format=duration -of csv=p=0".split(' ')).arg(&file).output().unwrap();
-    assert!(
-        String::from_utf8_lossy(&output.stdout).trim().parse().is_ok_and(|seconds: f64| seconds >= 2.0),
-        "{output:?}"
-    );
+        ffprobe.args("-v trace -show_entries format=duration -of csv=p=0".split(' ')).arg(&file).output().unwrap();
+    let duration = String::from_utf8_lossy(&output.stdout).trim().parse().unwrap();
+    (duration, String::from_utf8_lossy(&output.stderr).contains("type:'moof'"))
+}
+
+#[tokio::test]
+#[ignore = "needs two versions of ffmpeg: make test-all"]
+async fn killed_ffmpeg_leaves_a_file_that_plays_and_a_finished_one_has_no_fragments() {
+    let recent = testkit::repository::root().join("target/ffmpeg");
+    assert!(recent.exists(), "ffmpeg 7.1 or later is missing: make test-tools installs it");
+
+    for (ffmpeg, signal) in
+        [(Path::new("/usr/bin"), "-KILL"), (&recent, "-KILL"), (&recent, "-INT"), (&recent, "-TERM")]
+    {
+        let (seconds, has_fragments) = record(ffmpeg, signal).await;
+        assert!(seconds >= 2.0, "{ffmpeg:?} {signal}");
+        assert_eq!(has_fragments, signal == "-KILL", "{ffmpeg:?} {signal}");
+    }
 }
 
 #[test]

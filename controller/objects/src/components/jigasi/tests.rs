@@ -19,7 +19,8 @@ fn init_container_has_the_settings_of_the_main_container() {
     let model =
         shard_model(&from_spec(&json!({"domain": "m.org", "jigasi": {"enabled": true, "sipSecret": {"name": "sip"}}})));
     let mut pod = json!(jigasi_pod(&model, model.gateways.as_ref().unwrap(), &InstanceSettings::default(), true));
-    // The init container runs no Java.
+    // The init container runs no Java, and carries no calls.
+    pod["spec"]["containers"][0]["resources"]["requests"].as_object_mut().unwrap().remove("ephemeral-storage");
     pod["spec"]["containers"][0]["env"].as_array_mut().unwrap().retain(|variable| variable["name"] != "_JAVA_OPTIONS");
 
     let (main, init) = (&pod["spec"]["containers"][0], &pod["spec"]["initContainers"][0]);

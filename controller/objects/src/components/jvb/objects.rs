@@ -11,13 +11,13 @@ use k8s_openapi::{
 
 use super::{
     exposure::{self, add_advertised_addresses, media_port},
-    routed, stop_hook,
+    routed, stop_hook, stress,
 };
 use crate::{
     model::{Component, ShardModel},
     resources::{
         bare_pod::{InstanceSettings, bare},
-        env,
+        env, java,
         labels::{name, pods_in_all_shards, selector, shard_meta, shard_pods},
         object::{Object, checksum},
         overlay,
@@ -117,7 +117,11 @@ pub(crate) fn brewery_address(shard: &WiredShard<'_>, pod: &str) -> String {
 }
 
 fn with_overlays(shard: &WiredShard<'_>, instance: &InstanceSettings) -> PodTemplateSpec {
-    shard.finish(JVB, template(shard, instance))
+    let mut template = shard.finish(JVB, template(shard, instance));
+    if let Some(options) = stress::java_options(&shard.model.bridges) {
+        java::add_options(shard.model, JVB, &options, &mut template);
+    }
+    template
 }
 
 pub(super) fn template(shard: &WiredShard<'_>, instance: &InstanceSettings) -> PodTemplateSpec {

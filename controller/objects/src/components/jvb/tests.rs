@@ -237,3 +237,23 @@ fn every_bridge_has_a_stop_hook_by_default() {
         assert!(command.contains(r#"{"graceful-shutdown":"true"}"#) && command.contains("drain/enable"), "{command}");
     }
 }
+
+#[test]
+fn autoscaled_bridge_reports_its_packet_rate_relative_to_its_cores() {
+    let custom = json!([{"name": "mine", "mountPath": "/config/custom-jvb.conf", "subPath": "jvb.conf"}]);
+    let volumes = json!([{"name": "mine", "configMap": {"name": "mine"}}]);
+
+    for (mut jvb, threshold) in [
+        (json!({}), Some(50_000)),
+        (json!({"resources": {"requests": {"cpu": "8"}}}), Some(160_000)),
+        (json!({"resources": {"requests": {"cpu": "500m"}, "limits": {"cpu": "1500m"}}}), Some(30_000)),
+        (json!({"volumeMounts": custom, "volumes": volumes}), None),
+    ] {
+        jvb["strategy"] = json!({"type": "autoscaled", "maxReplicas": 3});
+        let model = shard_model(&from_spec(&json!({"domain": "m.org", "jvb": jvb})));
+        let pod = json!(bridge(&model, &instance("meet-0-jvb-0", None), true)).to_string();
+
+        assert_eq!(pod.contains("load-measurement=packet-rate"), threshold.is_some(), "{jvb}");
+        assert!(threshold.is_none_or(|threshold| pod.contains(&format!("load-threshold={threshold} "))), "{jvb}");
+    }
+}

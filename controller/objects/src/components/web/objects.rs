@@ -1,7 +1,7 @@
 //! The Deployment and Service of the web servers.
 
 use controller_api::{REGION_LABEL, SHARD_STATE_LABEL, ShardState};
-use k8s_openapi::api::apps::v1::Deployment;
+use k8s_openapi::api::{apps::v1::Deployment, core::v1::Affinity};
 
 use super::nginx;
 use crate::{
@@ -9,6 +9,7 @@ use crate::{
     resources::{
         labels::{Target, name, shard_pods},
         object::{Object, checksum},
+        placement,
         pod::{self, Parts},
         service::{cluster_ip, service_port},
         shard::WiredShard,
@@ -53,13 +54,9 @@ pub(super) fn deployment(shard: &WiredShard<'_>) -> Object {
     let mut annotations = pod::safe_to_evict("run,tmp,config,storage");
     annotations.insert(FILES_CHECKSUM.to_owned(), checksum(&nginx::data(model)));
 
-    // A single web server on another node than Prosody would be a second node whose loss ends the shard's calls. The
-    // scheduler honours this preference whichever of the two pods it places first.
-    let affinity = if model.web.replicas == 1 && !model.web.external_scaling {
-        pod::prefer_near(shard_pods(model, Component::Prosody))
-    } else {
-        pod::prefer_away_from(shard_pods(model, WEB))
-    };
+    // A single web server is placed with the shard's other signalling pods instead.
+    let is_single = placement::follows_rule(model, WEB).is_some();
+    let affinity = if is_single { Affinity::default() } else { pod::prefer_away_from(shard_pods(model, WEB)) };
 
     let template = pod::template(
         &model.web.pod,

@@ -79,15 +79,6 @@ pub(crate) fn prefer_away_from(labels: Labels) -> Affinity {
     anti_affinity(Vec::new(), vec![away_from(labels)])
 }
 
-/// Returns an affinity that prefers the nodes of pods with these labels.
-pub(crate) fn prefer_near(labels: Labels) -> Affinity {
-    let term = WeightedPodAffinityTerm { weight: 100, pod_affinity_term: away_from(labels) };
-    let preferred =
-        PodAffinity { preferred_during_scheduling_ignored_during_execution: Some(vec![term]), ..Default::default() };
-
-    Affinity { pod_affinity: Some(preferred), ..Default::default() }
-}
-
 pub(crate) fn anti_affinity(required: Vec<PodAffinityTerm>, preferred: Vec<PodAffinityTerm>) -> Affinity {
     let preferred =
         preferred.into_iter().map(|term| WeightedPodAffinityTerm { weight: 100, pod_affinity_term: term }).collect();

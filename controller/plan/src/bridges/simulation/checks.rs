@@ -27,8 +27,10 @@ impl World {
         self.fail(&format!("{} {what}", self.pods[index].name));
     }
 
+    /// Checks the maximum after a pod has been created. A node that returns may bring further pods.
     pub(super) fn check_max(&mut self) {
-        let living = self.pods.iter().filter(|pod| pod.is_alive()).count();
+        let is_lost = |node: usize| self.nodes[node].failed_at.is_some();
+        let living = self.pods.iter().filter(|pod| pod.is_alive() && !pod.node.is_some_and(is_lost)).count();
         if i32::try_from(living).expect("the count is small") > self.rules.max {
             self.fail(&format!("{living} pods, at most {} are allowed", self.rules.max));
         }
@@ -163,7 +165,6 @@ impl World {
 
     /// Runs the checks that apply after every reconcile.
     pub(super) fn check(&mut self) {
-        self.check_max();
         let participants: u32 = self.conferences.iter().map(|meeting| meeting.size).sum();
         let has_active_bridge = self.pods.iter().any(|pod| {
             pod.healthy(self.now)

@@ -17,11 +17,14 @@ pub(crate) struct Process {
     /// Time at which the process exits.
     pub(crate) exit: Option<i64>,
     pub(crate) participants: u32,
+    /// The number of participants whose packets a bridge that lacks CPU can forward.
+    pub(crate) starved_at: Option<u32>,
 }
 
 impl Process {
+    /// Returns the packet rate, relative to that of 100 participants.
     pub(crate) fn stress(&self) -> f64 {
-        f64::from(self.participants) / 100.0
+        f64::from(self.participants.min(self.starved_at.unwrap_or(u32::MAX))) / 100.0
     }
 
     pub(crate) fn report(&self, at: Timestamp) -> Report {

@@ -133,9 +133,10 @@ fn bridge_on_cordoned_node_drains_once_its_replacement_is_ready() {
 fn bridge_with_drain_request_is_drained_and_replaced() {
     check(&[
         (1, 3, 0, "9,asked", "remember 0 Asked, drain 0, create 1"),
-        // If the request is withdrawn, the drain continues as a scale-down when another bridge is active, and is
-        // cancelled otherwise.
-        (1, 3, 0, "9,drains,Asked 0", "remember 0 ScaleDown"),
+        // If the request is withdrawn, the drain is cancelled. The replacement goes once the bridge is active again.
+        (1, 3, 0, "9,drains,Asked 0", "remember 0, undrain 0"),
+        (1, 3, 0, "9,drains,Asked 0,pending,new", "remember 0, undrain 0, delete 1 30"),
+        (1, 3, 0, "9,drains,Asked,old 0", "remember 0 ScaleDown"),
         (1, 3, 0, "9,drains,Asked", "remember 0, undrain 0"),
     ]);
 }
@@ -152,6 +153,7 @@ fn stuck_or_lost_bridge_is_replaced() {
         // A bridge on a lost node is replaced immediately and deleted later. This does not apply if the bridge still
         // responds, because it is then still serving calls.
         (1, 3, 1, "9,lost,said@-100", "create 1"),
+        (3, 4, 1, "9,lost,silent 9,lost,silent 9,lost,silent", "create 3, create 4, create 5"),
         (1, 3, 299, "9,lost,said@-100 0", ""),
         (1, 3, 300, "9,lost,said@-100 0", "delete 0 0, !BridgeLost"),
         (1, 3, 300, "9,lost", ""),

@@ -69,7 +69,7 @@ fn port_conflict_moves_the_shard_to_the_next_port() {
     );
     let plan = plan_at(&with_ports(10_099, 1)(1, 2), &bridges(taken, 1), 1);
     assert_eq!(notes(&plan)[0].reason, "PortTaken");
-    assert_eq!(plan.waiting, ["1 pod unschedulable for 1s: port 10000 is in use"]);
+    assert_eq!(plan.waiting, ["1 pod unschedulable since 1971-01-01T00:00:00Z: port 10000 is in use"]);
     // If the number of bridges per node is configured, the pod waits for a node. If the range has several ports, a
     // lower port is retried after the timeout, because it may have become free.
     check_with(with_ports(10_000, 1), &[(1, 2, 600, taken, "")]);
@@ -133,7 +133,7 @@ fn startup_failure_delays_the_replacement() {
         (1, 2, 0, "0,failed,new,made@31536000", "delete 0 0, !BridgeFailed, create 0 after 1 tries"),
     ]);
     let waiting = plan_at(&rules(1, 2), &bridges("0,failed,new", 9), 9).waiting;
-    assert_eq!(waiting, ["pods failed at startup; retrying in 1s"]);
+    assert_eq!(waiting, ["pods failed at startup; retrying at 1971-01-01T00:00:10Z"]);
 }
 
 #[test]

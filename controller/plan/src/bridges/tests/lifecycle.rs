@@ -133,6 +133,8 @@ fn participants_are_moved_according_to_the_policy() {
         assert_eq!(moved(policy, "5,drains 20", 10), early, "{policy:?}");
         assert_eq!(moved(policy, "5,drains 20", 3600), late, "{policy:?}");
         assert_eq!(moved(policy, "5,drains,stops@3600 20", 3700), late, "{policy:?}");
+        assert_eq!(moved(policy, "5,drains,deleting 20", 10), early, "{policy:?}");
+        assert_eq!(moved(policy, "5,drains,deleting 20", 3600), late, "{policy:?}");
     }
     // Participants are not moved before Jicofo knows about the drain, if the bridge is empty, or if no other bridge is
     // active.

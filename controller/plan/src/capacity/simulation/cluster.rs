@@ -94,6 +94,8 @@ pub(super) struct Cluster {
     pub(super) pods: Vec<Pod>,
     pub(super) start_secs: Range<i64>,
     pub(super) stop_secs: i64,
+    /// See [`Process::starved_at`].
+    pub(super) starved_at: Option<u32>,
     last_uid: u64,
 }
 
@@ -110,6 +112,7 @@ impl Cluster {
             pods: Vec::new(),
             start_secs: 20..70,
             stop_secs: 10,
+            starved_at: None,
             last_uid: 0,
         };
         nodes.iter().for_each(|size| cluster.add_node(*size));
@@ -188,7 +191,8 @@ impl Cluster {
 
         self.trace(|| format!("{name} is created"));
         let uid = self.next_uid();
-        self.pods.push(Pod { uid, name, shard, kind, created: self.now, ..Pod::default() });
+        let process = Process { starved_at: self.starved_at, ..Process::default() };
+        self.pods.push(Pod { uid, name, shard, kind, created: self.now, process, ..Pod::default() });
         true
     }
 

@@ -12,10 +12,10 @@ use super::{
 use crate::{
     bridge_group::BridgeGroup,
     bridges::{self, Bridge, PodPhase, simulation::timestamp},
-    capacity::{Allowance, Placement, Placements, Shortage},
+    capacity::{self, Allowance, Placement, Placements, Shortage},
     recorders::{self, Recorder},
     report::{Busy, Report},
-    scaling::{self, Basis, GroupModel, Options, Sample, Samples, ScalingInput, ScalingState, Step},
+    scaling::{self, Basis, GroupModel, Measure, Options, Sample, Samples, ScalingInput, ScalingState, Step},
     shards::{self, NODE_UNREACHABLE, NewShard, Observed, Wanted},
     verdict::Verdict,
 };
@@ -189,23 +189,28 @@ impl Controller {
         };
         let idle = cluster.of(shard.uid, Kind::Recorder).filter(|pod| pod.records_until.is_none()).count();
         let recorders = GroupStatus { idle: idle.try_into().unwrap(), ..group(GroupKind::Jibri, &shard.recorders) };
-        status.groups = vec![group(GroupKind::Jvb, &shard.bridges), recorders];
+        let stresses = cluster.of(shard.uid, Kind::Bridge).filter(|pod| pod.is_running());
+        let (total, number) = stresses.fold((0.0, 0.0), |(total, n), pod| (total + pod.process.stress(), n + 1.0));
+        let stress = (number > 0.0).then(|| format!("{:.2}", total / number));
+        status.groups = vec![GroupStatus { stress, ..group(GroupKind::Jvb, &shard.bridges) }, recorders];
 
         let placements = shard.placements(cluster);
         let mut facts = vec![
-            (types::SIGNALLING, cluster.has_signalling(shard.uid)),
-            (types::BRIDGES, cluster.has_bridge(shard.uid)),
+            (types::SIGNALLING, cluster.has_signalling(shard.uid), ""),
+            (types::BRIDGES, cluster.has_bridge(shard.uid), ""),
         ];
         if !self.ignores_capacity {
-            facts.extend(placements.condition(status.groups[0].desired).map(|kind| (kind, true)));
+            let lack = placements.condition(status.groups[0].desired);
+            facts.extend(lack.map(|kind| (kind, true, capacity::reason(kind, status))));
         }
 
-        let condition = |(kind, holds)| {
+        let condition = |(kind, holds, reason)| {
             let holds = if holds { "True" } else { "False" };
-            let old = status.conditions.iter().find(|old| old.type_ == kind && old.status == holds).cloned();
-            old.unwrap_or_else(|| {
-                cluster.trace(|| format!("shard {}: {kind} is {holds}", shard.ordinal));
-                let new = json!({"type": kind, "status": holds, "lastTransitionTime": timestamp(cluster.now)});
+            let mut same = status.conditions.iter().filter(|old| old.type_ == kind && old.status == holds);
+            same.find(|old| kind == types::SIGNALLING || old.reason == reason).cloned().unwrap_or_else(|| {
+                cluster.trace(|| format!("shard {}: {kind} is {holds} {reason}", shard.ordinal));
+                let since = timestamp(cluster.now);
+                let new = json!({"type": kind, "status": holds, "reason": reason, "lastTransitionTime": since});
                 serde_json::from_value(new).unwrap()
             })
         };
@@ -224,11 +229,16 @@ impl Controller {
         let shard = &mut self.shards[index];
         let now = timestamp(cluster.now);
 
+        let measure = match self.step {
+            Step::Fixed => Measure::Reported,
+            Step::Proportional => Measure::Participants { packet_capacity: Some(50_000.0) },
+        };
         for pod in cluster.of(shard.uid, Kind::Bridge).filter(|pod| pod.is_running()) {
             let instance = pod.uid.to_string();
+            let value = measure.load(&pod.process.report(now)).unwrap();
             match pod.drain_state.drain_since {
                 Some(_) => shard.samples.forget(&instance),
-                None => _ = shard.samples.push(Sample { instance, at: now, value: pod.process.stress() }),
+                None => _ = shard.samples.push(Sample { instance, at: now, value }),
             }
         }
         shard.samples.prune(self.step.retention(&self.bridges), now);

@@ -6,10 +6,7 @@ use super::{
     MINUTE,
     cluster::{Cluster, Kind, Pod},
 };
-use crate::shards::input::Load;
-
-/// The stress at which Jicofo considers a bridge overloaded.
-pub(super) const OVERLOAD: f64 = 0.8;
+use crate::{capacity::OVERLOAD, shards::input::Load};
 
 // The defaults of Jicofo's load redistribution.
 const REDISTRIBUTION_STRESS: f64 = 0.9;

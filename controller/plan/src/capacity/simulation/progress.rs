@@ -49,10 +49,14 @@ fn bad_states(world: &World) -> [(&'static str, i64, bool); 9] {
     };
     let must_stay = |pod: &Pod| is_used(pod) || (outdated.contains(&pod.shard) && is_lost(pod.shard));
 
-    let lacks_bridge = serving.iter().any(|shard| {
-        let bridges = cluster.of(*shard, Kind::Bridge).filter(|pod| pod.is_running()).count() as u64;
-        people.load(*shard).people > 60 * bridges
-    });
+    let has_more_per_bridge = |people_per_bridge| {
+        serving.iter().any(|shard| {
+            let bridges = cluster.of(*shard, Kind::Bridge).filter(|pod| pod.is_running()).count() as u64;
+            people.load(*shard).people > people_per_bridge * bridges
+        })
+    };
+    let lacks_bridge = has_more_per_bridge(60);
+    let is_overloaded = has_more_per_bridge(80);
     let lacks_spare = serving.iter().any(|shard| cluster.spares().all(|pod| pod.shard != *shard));
     let has_surplus = [Kind::Bridge, Kind::Recorder]
         .iter()
@@ -74,7 +78,7 @@ fn bad_states(world: &World) -> [(&'static str, i64, bool); 9] {
         ),
         ("a shard is missing, although it would fit", 40, serving.len() < controller.wanted && has_room),
         ("a bridge is missing, although there is space", 8, lacks_bridge && has_free_space),
-        (BRIDGE_IS_DISPLACED, 35, lacks_bridge && cluster.would_fit(bridge, is_no_spare)),
+        (BRIDGE_IS_DISPLACED, 35, is_overloaded && cluster.would_fit(bridge, is_no_spare)),
         ("a spare is missing, although there is space", 12, lacks_spare && has_free_space),
         ("an idle site has surplus pods", 45, is_idle && has_surplus),
         (ROLLOUT_WAITS, 45, is_idle && can_upgrade && !outdated.is_empty()),

@@ -4,8 +4,11 @@ use std::{collections::VecDeque, time::Duration};
 
 use rand::{RngExt, SeedableRng, rngs::StdRng};
 
-use super::{MINUTE, TICK, World, cluster::Kind, people::OVERLOAD};
-use crate::scaling::{Options, Step};
+use super::{MINUTE, TICK, World, cluster::Kind};
+use crate::{
+    capacity::OVERLOAD,
+    scaling::{Options, Step},
+};
 
 /// The start of each lesson, in minutes after 7:30.
 const LESSONS: [i64; 7] = [30, 90, 150, 210, 330, 390, 450];
@@ -130,6 +133,18 @@ fn crowd_has_its_bridges_two_minutes_after_the_last_arrival() {
     let [proportional, fixed] = [Rule::Roompin, Rule::AutoscalerDefaults].map(delay);
     println!("{proportional} s, and {fixed} s with a fixed step");
     assert!(proportional <= 2 * MINUTE && fixed > 20 * MINUTE);
+}
+
+#[test]
+fn starved_bridges_get_help_and_keep_it() {
+    let mut world = world(0, Rule::Roompin);
+    world.cluster.starved_at = Some(20);
+    (0..12).for_each(|_| world.people.add_meeting(25, 5 * MINUTE, 3 * MINUTE, 90 * MINUTE));
+
+    for minute in [11, 90] {
+        world.until(|world| world.cluster.now == minute * MINUTE);
+        assert!(world.cluster.running(Kind::Bridge).count() >= 3, "after {minute} minutes");
+    }
 }
 
 #[test]

@@ -113,9 +113,13 @@ impl World {
         }
         let existing = || self.pods.iter().filter(|pod| !matches!(pod.process, ProcessState::Ended { .. }));
         let max = usize::try_from(self.scenario.max).unwrap();
-        let pods =
-            existing().count() - existing().filter(|pod| pod.waiting_since.is_some() || pod.crashed).count().min(max);
-        if pods > max {
+        let holds_recording = |pod: &&SimPod| {
+            let is_stalled = pod.unready_since.is_some() || self.nodes[pod.node as usize].is_some();
+            pod.waiting_since.is_some() || pod.crashed || (pod.label == Some(Busy::Busy) && is_stalled)
+        };
+        let pods = existing().count() - existing().filter(holds_recording).count().min(max);
+        // A node that returns may bring further recordings.
+        if pods > max && existing().any(|pod| pod.created == self.now) {
             return Err(format!("at {}: {pods} pods exceed the maximum of {max}", self.now));
         }
         self.counts.add("at the maximum", u64::from(pods == max));
@@ -327,7 +331,12 @@ impl World {
 
     /// Checks the final state: the desired number of up-to-date spares, and no other pods except retained crashed ones.
     pub(super) fn check_settled(&self) -> Result<(), String> {
-        let kept = |pod: &&SimPod| pod.label == Some(Busy::Expired) && pod.process == ProcessState::Idle;
+        let kept = |pod: &&SimPod| {
+            matches!(
+                (pod.label, pod.process),
+                (Some(Busy::Expired), ProcessState::Idle | ProcessState::Hung) | (Some(Busy::Busy), ProcessState::Hung)
+            )
+        };
         let rest: Vec<_> = self.pods.iter().filter(|pod| !kept(pod)).collect();
         let idle = rest.iter().filter(|pod| pod.process == ProcessState::Idle && pod.deleting.is_none()).count();
         let wanted = usize::try_from(self.scenario.spares.min(self.scenario.max)).unwrap();

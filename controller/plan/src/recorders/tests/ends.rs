@@ -38,6 +38,20 @@ fn waiting_recording_does_not_block_new_recorders() {
     assert_eq!(planned(1, 2, &[Recorder { answer: report(Busy::Expired, 0), ..waits(0) }, spare(1)]), ["-x-0 Expired"]);
 }
 
+#[test]
+fn silent_recorder_keeps_its_recording_and_blocks_no_other() {
+    let silent = Recorder { answer: None, report: report(Busy::Busy, 9999), ..busy(0) };
+    let slow = Recorder { unready_since: Some(at(999)), ..silent.clone() };
+    let stranded = Recorder { unreachable: true, ..silent };
+    for recorder in [slow.clone(), stranded] {
+        assert_eq!(planned(1, 1, &[recorder]), ["+x-1"]);
+    }
+
+    let terminating = Recorder { deleting: true, lingers: true, ..slow };
+    assert_eq!(planned(1, 5, &[terminating.clone(), spare(1)]), nothing());
+    assert_eq!(planned(1, 5, &[Recorder { outcome: Some(stored()), ..terminating }, spare(1)]), ["-x-0 Silent"]);
+}
+
 /// Jibri reports busy before it starts recording. If a webhook subscriber refuses the connection, the recording never
 /// starts.
 #[test]

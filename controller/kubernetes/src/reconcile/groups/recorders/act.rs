@@ -3,10 +3,7 @@
 
 use std::collections::BTreeMap;
 
-use controller_objects::{
-    build::{self, RecorderSettings},
-    components::jibri::disk,
-};
+use controller_objects::build::{self, RecorderSettings};
 use controller_plan::{
     Note,
     recorders::{Action, DeleteReason, Recorder, crashed_event, deletion_event, isolated_event, mark},
@@ -22,13 +19,13 @@ use kube::{
 
 use super::{RecorderPlan, by_uid};
 use crate::{
-    apply::{self, creating, patching, read, write},
+    apply::{self, patching, read, write},
     audit,
     clients::recorder::PORT,
     observe::{PodView, recorder::label},
     reconcile::{
         Error,
-        groups::{context::GroupContext, status::MANAGER},
+        groups::{context::GroupContext, create::create, status::MANAGER},
     },
 };
 
@@ -93,7 +90,7 @@ pub(in crate::reconcile::groups) async fn execute(
         let Some(pod) = build::recorder(ctx.model, kind, &settings) else { continue };
         let pod = build::passwords::read_from_copy(pod, ctx.model, ctx.passwords);
 
-        match create(ctx, &api, pod).await {
+        match create(ctx, MANAGER, pod).await {
             Ok(_) => {
                 notes.push(Note::normal("RecorderCreated", format!("Created recorder {name}.")));
                 launched.push(name);
@@ -119,19 +116,6 @@ pub(in crate::reconcile::groups) async fn execute(
     audit::record(ctx.context.audit_handles(), ctx.shard, kind, ctx.now, &entries).await;
     ctx.context.events.publish(&ctx.shard.object_ref(&()), &notes).await;
     first_error.map_or(Ok(()), Err)
-}
-
-/// Creates a recorder. If a LimitRange or a quota refuses the default request for disk space, it starts without one.
-async fn create(ctx: &GroupContext<'_>, api: &Api<Pod>, mut pod: Pod) -> Result<Pod, apply::Error> {
-    let what = format!("create Pod {}", pod.name_any());
-    let params = creating(MANAGER);
-
-    let result = write(&ctx.context.leadership, &what, api.create(&params, &pod)).await;
-    let refusal = result.as_ref().err().and_then(apply::Error::refusal);
-    if refusal.is_some_and(|text| text.contains(disk::RESOURCE)) && disk::remove_default_request(&mut pod) {
-        return write(&ctx.context.leadership, &what, api.create(&params, &pod)).await;
-    }
-    result
 }
 
 /// Adds the kubelet's reason for ending a pod, such as an eviction, to the event about its deletion.
