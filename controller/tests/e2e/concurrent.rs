@@ -1,7 +1,7 @@
 //! Scenarios that affect only their own namespace. Each has its own media ports, because nodes and load balancers are
 //! shared.
 
-mod capture;
+pub(crate) mod capture;
 
 use std::{env, path::PathBuf};
 
@@ -16,7 +16,7 @@ use crate::{
 const BRIDGES: &str = "app.kubernetes.io/component=jvb";
 const ROUTERS: &str = "app.kubernetes.io/component=media";
 
-fn exposure(exposure: &str, port: u16) -> Value {
+pub(crate) fn exposure(exposure: &str, port: u16) -> Value {
     json!({ "jvb": { "exposure": exposure, "ports": { "udp": port } } })
 }
 

@@ -1,5 +1,7 @@
 //! Scenarios that affect the whole cluster, and therefore run one at a time.
 
+mod nodes;
+
 use crate::{
     call::{Call, with_new_rooms},
     cluster,
@@ -13,8 +15,8 @@ async fn install_quick_start_and_uninstall() {
     let site = Site::new("jitsi", "meet.example.org", repository()).await;
     site.run(&quick_start("kustomize")).await;
     site.run(&quick_start("certificate")).await;
-    site.run(&quick_start("jitsi").replace("\nspec:\n", "\nspec:\n  image: { registry: stubs.invalid, tag: '1' }\n"))
-        .await;
+    let tag = format!("tag: {}", controller::validate::Defaults::default().tag);
+    site.run(&quick_start("jitsi").replace(&tag, "registry: stubs.invalid, tag: '1'")).await;
     site.wait_until_ready(2).await;
     let call = Call::start(&site).await;
     call.verify().await;

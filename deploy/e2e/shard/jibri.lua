@@ -13,10 +13,10 @@ local function handle(path)
     local session = path:match("^/start/(%w+)")
     if session then
         status, directory = "BUSY", os.getenv("JIBRI_RECORDING_DIR") .. "/" .. session
-        spawn(("mkdir -p %s; exec ffmpeg %s/room.mp4"):format(directory, directory))
+        spawn(("mkdir -p %s; sh /config/supervise.sh capture ffmpeg %s/room.mp4; touch /tmp/captured")
+            :format(directory, directory))
     elseif path == "/stop" then
-        spawn("pkill -INT -x ffmpeg; while pgrep -x ffmpeg; do sleep 1; done; "
-            .. "$JIBRI_FINALIZE_RECORDING_SCRIPT_PATH " .. directory .. "; touch /tmp/finalized")
+        spawn("pkill -INT -x ffmpeg")
     elseif path == "/fail" then
         -- Without a file, Jibri does not run the finalize script.
         os.execute("echo 'Error: FailedToJoinCall SESSION Failed to join the call' >/storage/logs/log.0.txt")
@@ -36,6 +36,9 @@ while not exiting or status == "BUSY" do
         local body = handle(request:match(" (%S+)") or "")
         client:send(("HTTP/1.1 200 OK\r\nConnection: close\r\nContent-Length: %d\r\n\r\n%s"):format(#body, body))
         client:close()
+    end
+    if directory and os.remove("/tmp/captured") then
+        spawn("$JIBRI_FINALIZE_RECORDING_SCRIPT_PATH " .. directory .. "; touch /tmp/finalized")
     end
     if os.remove("/tmp/finalized") then status = "EXPIRED" end
 end

@@ -5,6 +5,7 @@
 use std::{
     collections::{BTreeMap, BTreeSet},
     convert::Infallible,
+    env, fs,
     net::SocketAddr,
     sync::Arc,
     time::Duration,
@@ -178,6 +179,16 @@ async fn media(socket: &UdpSocket, state: &Shared) -> anyhow::Result<Infallible>
     }
 }
 
+/// With `STUB_NODE_LOAD`, returns the load of the whole machine, as a bridge does unless it measures its packet rate.
+fn node_load() -> Option<f64> {
+    env::var_os("STUB_NODE_LOAD")?;
+    if env::var("_JAVA_OPTIONS").is_ok_and(|options| options.contains("load-measurement=packet-rate")) {
+        return None;
+    }
+
+    fs::read_to_string("/proc/loadavg").ok()?.split(' ').next()?.parse::<f64>().ok().map(|load| load.min(1.1))
+}
+
 impl State {
     fn conferences(&self) -> BTreeSet<&str> {
         self.endpoints.keys().map(|endpoint| split(endpoint).0).collect()
@@ -190,7 +201,7 @@ impl State {
             "participants": endpoints,
             "endpoints": endpoints,
             "local_endpoints": endpoints,
-            "stress_level": endpoints as f64 / 100.0,
+            "stress_level": node_load().unwrap_or(endpoints as f64 / 100.0),
             "drain": self.drain,
             "graceful_shutdown": self.graceful_shutdown,
             "shutting_down": self.shutting_down,

@@ -4,11 +4,11 @@ use serde_json::{Value, json};
 
 use crate::site::{Site, name, resources};
 
-async fn exec(site: &Site, pod: &str, script: &str) -> String {
+pub(crate) async fn exec(site: &Site, pod: &str, script: &str) -> String {
     site.kubectl(&format!("exec {pod} -- sh -c '{script}'")).await
 }
 
-async fn wait_for_event(site: &Site, reason: &str, text: &str) {
+pub(crate) async fn wait_for_event(site: &Site, reason: &str, text: &str) {
     site.wait_until(&format!("the event {reason} with '{text}'"), async || {
         let events = site.list("api/v1", &format!("events?fieldSelector=reason={reason}")).await;
         events.iter().any(|event| event["message"].as_str().unwrap().contains(text))
@@ -16,20 +16,27 @@ async fn wait_for_event(site: &Site, reason: &str, text: &str) {
     .await;
 }
 
-#[tokio::test]
-async fn record() {
-    let site = Site::install("record", super::exposure("podIP", 10_000)).await;
+/// Starts a bucket that refuses uploads until its pod has `/tmp/open`, and returns the value for `jibri.bucket`.
+pub(crate) async fn start_bucket(site: &Site) -> Value {
     let bucket = json!({"spec": {
-        "securityContext": {"runAsUser": 1000}, "volumes": [{"name": "tmp", "emptyDir": {}}],
+        "securityContext": {"runAsUser": 1000}, "volumes": [{"name": "tmp", "emptyDir": {"medium": "Memory"}}],
         "containers": [{"name": "bucket", "image": "stubs.invalid/web:1", "command": ["bucket"], "resources": resources(),
             "volumeMounts": [{"name": "tmp", "mountPath": "/tmp"}]}],
     }});
     site.kubectl(&format!("run bucket --image unused --overrides '{bucket}'")).await;
     site.kubectl("expose pod bucket --port 9000").await;
     site.kubectl("create secret generic s3 --from-literal ACCESS_KEY=a --from-literal SECRET_KEY=b").await;
+
+    json!({"host": "http://bucket:9000", "name": "talks", "secret": {"name": "s3"}})
+}
+
+#[tokio::test]
+async fn record() {
+    let site = Site::install("record", super::exposure("podIP", 10_000)).await;
+    let bucket = start_bucket(&site).await;
     let patch = json!({"spec": {"disableGracefulUpgrade": true, "jibri": {
         "enabled": true, "replicas": 5, "maxReplicas": 5, "resources": resources(),
-        "bucket": {"host": "http://bucket:9000", "name": "talks", "secret": {"name": "s3"}},
+        "bucket": bucket,
         // Nothing listens here.
         "env": [{"name": "PUBLIC_URL", "value": "https://localhost:1"}],
     }}});

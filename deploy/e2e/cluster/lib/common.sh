@@ -8,7 +8,9 @@ export CLUSTER_DIR
 export KUBECONFIG=$CLUSTER_DIR/admin.kubeconfig KUBECACHEDIR=$CLUSTER_DIR/kube-cache
 export PATH=$CLUSTER_DIR/bin:$PATH:/usr/sbin:/sbin
 
-NODES=(node-1 node-2)
+# A running cluster keeps the number of nodes with which it was started.
+[[ ! -s $CLUSTER_DIR/nodes ]] || CLUSTER_NODES=$(<"$CLUSTER_DIR/nodes")
+mapfile -t NODES < <(seq --format node-%g "${CLUSTER_NODES:-2}")
 NETWORK=198.51.100
 export API_SERVER=https://$NETWORK.20:6443
 INGRESS_ADDRESS=203.0.113.1
