@@ -116,9 +116,13 @@ impl TestController {
         self
     }
 
-    /// Returns the metrics of the first controller.
-    pub(crate) fn metrics_text(&self) -> String {
-        self.controllers[0].metrics.text()
+    /// Returns whether the first controller has counted a reconcile as failed.
+    pub(crate) fn has_failed_reconcile(&self) -> bool {
+        self.controllers[0]
+            .metrics
+            .text()
+            .lines()
+            .any(|line| line.contains("result=\"error\"") && !line.ends_with(" 0"))
     }
 
     /// Returns the value that the first controller exports for a shard.

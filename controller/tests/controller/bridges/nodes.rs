@@ -4,11 +4,17 @@ use k8s_openapi::api::apps::v1::Deployment;
 use serde_json::json;
 use testkit::Fault;
 
-use crate::support::groups::ShardFixture;
+use crate::support::{TestController, groups::ShardFixture};
 
 #[tokio::test(start_paused = true)]
 async fn bridge_on_deleted_node_is_replaced() {
-    let fixture = ShardFixture::bridges(2, json!({})).await;
+    // A shard that has lost its signalling gets no bridges, so that runs on another node.
+    let kit = TestController::start().await.with_leader().await;
+    let last = json!({"nodeSelector": {"kubernetes.io/hostname": format!("{}-c", kit.namespace())}});
+    let spec = json!({"jvb": {"strategy": {"replicas": 2}}, "web": last, "prosody": last, "jicofo": last});
+    let fixture = ShardFixture::on(kit, spec).await;
+    fixture.wait_active(&["alone-jvb-0", "alone-jvb-1"]).await;
+
     let lost = fixture.pod("alone-jvb-0").await.metadata.uid;
     let node = fixture.node_of("alone-jvb-0").await;
     fixture.nodes().disconnect(&node);
@@ -18,7 +24,8 @@ async fn bridge_on_deleted_node_is_replaced() {
         .eventually("two bridges are ready and the lost one is deleted", async || {
             let group = fixture.group(controller::api::GroupKind::Jvb).await.unwrap_or_default();
             let now = fixture.members().await;
-            group.ready == 2 && now.len() == 2 && now.values().all(|pod| pod.metadata.uid != lost)
+            let is_replaced = group.ready == 2 && now.len() == 2 && now.values().all(|pod| pod.metadata.uid != lost);
+            if is_replaced { Ok(()) } else { Err(format!("{:?} {group:?}", now.keys())) }
         })
         .await;
 }

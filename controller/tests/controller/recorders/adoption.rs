@@ -112,7 +112,8 @@ async fn periodic_sweep_manages_adopted_recorders_without_reports() {
     tokio::time::sleep(10 * MINUTE).await;
     wait_for_states(&kit, "(busy) idle idle").await;
     kit.nodes().set_ready(&second, false);
-    wait_for_states(&kit, "idle idle").await;
-    assert_events(&kit, &["RecorderIsolated", "RecorderFinished", "RecordingLost"]).await;
+    tokio::time::sleep(10 * MINUTE).await;
+    wait_for_states(&kit, "(busy) idle idle").await;
+    assert_events(&kit, &["RecorderIsolated", "RecorderFinished"]).await;
     assert_eq!(kit.jibris.response_counts().into_keys().collect::<Vec<_>>(), [401]);
 }

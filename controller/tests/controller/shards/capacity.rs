@@ -211,5 +211,5 @@ async fn spare_of_another_shard_gives_way_to_a_bridge_within_a_quota() {
     kit.instances.set(&format!("{OLD}-jvb-0"), |bridge| (bridge.stress, bridge.participants) = (2.5, 250));
     wait_for_size(&kit, OLD, GroupKind::Jvb, 3).await;
     wait_for_size(&kit, NEW, GroupKind::Jibri, 0).await;
-    assert!(!kit.metrics_text().contains("result=\"error\""), "a full quota is no error");
+    assert!(!kit.has_failed_reconcile(), "a full quota is no error");
 }

@@ -50,15 +50,15 @@ async fn conflict_with_the_group_reconciler_repeats_only_the_write() {
     sleep(3 * MINUTE).await;
     kit.clear_requests();
 
-    kit.faults().add(Fault::status(409).by("one").on("jitsishards").verbs(&["patch"]).times(1));
+    kit.faults().add(Fault::status(409).by("one").on("jitsishards/status").verbs(&["patch"]).times(1));
     kit.set_conferences("alone", 1);
     kit.eventually("the status is written", async || kit.shard().await.status.unwrap().conferences == Some(1)).await;
 
+    // The refused write is not recorded. A new reconcile would have read the shard's objects after the shard.
     let requests = kit.requests_by("one");
-    let from_conflict = requests.iter().skip_while(|one| one.verb != "patch").take(3);
-    let sent: Vec<_> = from_conflict.map(|one| format!("{} {}", one.verb, one.resource)).collect();
-    assert_eq!(sent, ["patch jitsishards/status", "get jitsishards", "patch jitsishards/status"]);
-    assert!(!kit.metrics_text().contains("result=\"error\""), "a conflict is no error");
+    let before_write = requests.iter().take_while(|one| one.verb != "patch").last().unwrap();
+    assert_eq!((before_write.verb, before_write.resource.as_str()), ("get", "jitsishards"));
+    assert!(!kit.has_failed_reconcile(), "a conflict is no error");
 }
 
 #[tokio::test(start_paused = true)]
