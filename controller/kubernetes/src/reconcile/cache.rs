@@ -28,6 +28,8 @@ pub struct LeaderCache {
     pub(super) kinds: Mutex<Option<(tokio::time::Instant, Kinds)>>,
     /// The last time at which a shard lacked capacity, by namespace.
     shortages: Mutex<BTreeMap<String, Timestamp>>,
+    /// The last time at which no node had the disk space that a bridge or Jigasi instance requests by default.
+    disk_shortage_at: Mutex<Option<Timestamp>>,
     pub(super) nodes: Nodes,
     pub(super) refusals: Refusals,
     pub(super) refused_shards: RefusedShards,
@@ -95,6 +97,15 @@ impl LeaderCache {
         let mut all = self.shortages.lock();
         all.retain(|_, at| elapsed(*at, now) < SHORTAGE_TTL);
         all.contains_key(namespace)
+    }
+
+    pub(super) fn record_disk_shortage(&self, now: Timestamp) {
+        *self.disk_shortage_at.lock() = Some(now);
+    }
+
+    /// Returns whether a pod has recently found no node with the disk space that it requests by default.
+    pub(super) fn has_disk_shortage(&self, now: Timestamp) -> bool {
+        self.disk_shortage_at.lock().is_some_and(|at| elapsed(at, now) < SHORTAGE_TTL)
     }
 
     /// Removes the cached state of the shard with this UID.

@@ -93,3 +93,13 @@ async fn limit_range_stops_no_bridge_and_its_low_memory_limit_is_reported() {
         kit.wait_for_condition("HasWarnings", "True", path).await;
     }
 }
+
+#[tokio::test(start_paused = true)]
+async fn bridge_starts_on_a_node_that_offers_no_disk_space() {
+    let kit = TestController::with(ControlPlane::shared(), 1, Default::default()).await.with_leader().await;
+    let status = json!({"status": {"allocatable": {"ephemeral-storage": "0"}}});
+    kit.api().patch(&format!("/api/v1/nodes/{}-a/status", kit.namespace()), testkit::MERGE, &status).await.ok();
+
+    let jvb = json!({"exposure": "podIP", "strategy": {"type": "autoscaled", "maxReplicas": 1}});
+    ShardFixture::on(kit, json!({"jvb": jvb})).await.wait_active(&[BRIDGE]).await;
+}

@@ -38,6 +38,12 @@ fn has_memory_for<'a>(node: &Node, pods: impl Iterator<Item = &'a Pod>) -> bool 
     node.status.as_ref().and_then(|status| mebibytes(status.allocatable.as_ref())).is_none_or(|all| requested <= all)
 }
 
+/// Returns whether the pod requests disk space, and the node says that it has none.
+fn lacks_disk_for(node: &Node, pod: &Pod) -> bool {
+    json!(node.status)["allocatable"]["ephemeral-storage"] == "0"
+        && json!(pod.spec)["containers"][0]["resources"]["requests"]["ephemeral-storage"].is_string()
+}
+
 /// Returns the node to which a DaemonSet has pinned the pod.
 fn required_node(pod: &Pod) -> Option<Value> {
     const NAME: &str = "/affinity/nodeAffinity/requiredDuringSchedulingIgnoredDuringExecution/nodeSelectorTerms/0\
@@ -76,6 +82,8 @@ pub(super) async fn schedule(api: &Api<Pod>, pods: &[Arc<Pod>], nodes: &[Arc<Nod
                 reason = "node(s) didn't have free ports for the requested pod ports";
             } else if !has_memory_for(node, pods_on_node.clone().map(|(_, other)| *other).chain([&**pod])) {
                 reason = "Insufficient memory";
+            } else if lacks_disk_for(node, pod) {
+                reason = "Insufficient ephemeral-storage";
             } else {
                 free.push((pods_on_node.count(), name));
             }

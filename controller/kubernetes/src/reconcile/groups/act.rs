@@ -72,6 +72,11 @@ pub(super) async fn execute(
         pass::restart_if_cached().await;
     }
 
+    // Such a pod counts as outdated. Its replacement may be created only in a later reconcile.
+    if group_plan.members.iter().any(|member| lacks_default_disk_space(member.pod)) {
+        ctx.context.fleet.record_disk_shortage(ctx.now);
+    }
+
     let mut first_error: Option<Error> = None;
     let mut skipped = BTreeSet::new();
     for action in &group_plan.plan.actions {
@@ -294,7 +299,7 @@ impl PlanExecutor<'_> {
         };
 
         let mut pod = build::passwords::read_from_copy(pod, ctx.model, ctx.passwords);
-        if self.members.values().any(|member| lacks_default_disk_space(member.pod)) {
+        if ctx.context.fleet.has_disk_shortage(ctx.now) {
             disk::remove_default_request(&mut pod);
         }
 
