@@ -139,12 +139,11 @@ tests:
         exp_samples:
           - {labels: '{alertname="RoompinCallsCut"}', value: 1}
           - {labels: '{alertname="RoompinRecordingLost"}', value: 1}
-      - eval_time: 13m
-        expr: count by (alertname) (ALERTS{alertstate="firing"})
-        exp_samples:
-          - {labels: '{alertname="RoompinCallsCut"}', value: 1}
-          - {labels: '{alertname="RoompinRecordingLost"}', value: 1}
-          - {labels: '{alertname="RoompinRecordingWaits"}', value: 1}
+      # A recorder's node may be away only briefly.
+      - {eval_time: 16m, expr: 'ALERTS{alertname="RoompinRecordingWaits", alertstate="firing"}', exp_samples: []}
+      - eval_time: 18m
+        expr: count(ALERTS{alertname="RoompinRecordingWaits", alertstate="firing"})
+        exp_samples: [{labels: '{}', value: 1}]
       - eval_time: 45m
         expr: count by (alertname) (ALERTS{alertstate="firing"})
         exp_samples: [{labels: '{alertname="RoompinRecordingWaits"}', value: 1}]
