@@ -76,7 +76,7 @@ controller:
   # Name of the PriorityClass of the pods.
   priorityClassName: ""
   # Changes to the security context of the pods. The default meets the `restricted` Pod Security Standard with user
-  # 65532. A field that is `null` is removed, so OpenShift needs `{runAsUser: null, runAsGroup: null, fsGroup: null}`.
+  # 65532. An ID that is `null` is removed, so OpenShift needs `{runAsUser: null, runAsGroup: null, fsGroup: null}`.
   podSecurityContext: {runAsNonRoot: true, runAsUser: 65532, runAsGroup: 65532, fsGroup: 65532, seccompProfile: {type: RuntimeDefault}}
   # Changes to the security context of the container.
   securityContext: {allowPrivilegeEscalation: false, readOnlyRootFilesystem: true, capabilities: {drop: [ALL]}}
@@ -151,7 +151,7 @@ proxy:
   # Name of the PriorityClass of the pods.
   priorityClassName: ""
   # Changes to the security context of the pods. The default meets the `restricted` Pod Security Standard with user
-  # 65532. A field that is `null` is removed, so OpenShift needs `{runAsUser: null, runAsGroup: null, fsGroup: null}`.
+  # 65532. An ID that is `null` is removed, so OpenShift needs `{runAsUser: null, runAsGroup: null, fsGroup: null}`.
   podSecurityContext: {runAsNonRoot: true, runAsUser: 65532, runAsGroup: 65532, fsGroup: 65532, seccompProfile: {type: RuntimeDefault}}
   # Changes to the security context of the container.
   securityContext: {allowPrivilegeEscalation: false, readOnlyRootFilesystem: true, capabilities: {drop: [ALL]}}
@@ -251,7 +251,7 @@ machines:
   # Name of the PriorityClass of the pod.
   priorityClassName: ""
   # Changes to the security context of the pod. The default meets the `restricted` Pod Security Standard with user
-  # 65532. A field that is `null` is removed, so OpenShift needs `{runAsUser: null, runAsGroup: null, fsGroup: null}`.
+  # 65532. An ID that is `null` is removed, so OpenShift needs `{runAsUser: null, runAsGroup: null, fsGroup: null}`.
   podSecurityContext: {runAsNonRoot: true, runAsUser: 65532, runAsGroup: 65532, fsGroup: 65532, seccompProfile: {type: RuntimeDefault}}
   # Changes to the security context of the container.
   securityContext: {allowPrivilegeEscalation: false, readOnlyRootFilesystem: true, capabilities: {drop: [ALL]}}

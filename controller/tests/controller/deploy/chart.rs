@@ -209,6 +209,24 @@ machines: {<<: *pod, name: a}";
     assert!(of_kind(&objects, "ClusterRole").is_empty());
 }
 
+/// `helm upgrade --reuse-values` from 0.3.0 leaves out the defaults in the same way.
+#[test]
+fn security_context_without_its_defaults_is_still_restricted() {
+    let values = "
+controller:
+  podSecurityContext: {runAsNonRoot: null, seccompProfile: null, fsGroup: 7}
+  securityContext: {allowPrivilegeEscalation: null, capabilities: null, procMount: Default}";
+    let objects = template(values, &[]).unwrap();
+
+    let pod = &of_kind(&objects, "Deployment")[0]["spec"]["template"]["spec"]["securityContext"];
+    assert_eq!([&pod["runAsNonRoot"], &pod["fsGroup"]], [&json!(true), &json!(7)]);
+    assert_eq!(pod["seccompProfile"]["type"], "RuntimeDefault");
+
+    let container = &container(&objects, "Deployment")["securityContext"];
+    assert_eq!(container["allowPrivilegeEscalation"], false);
+    assert_eq!(container["capabilities"]["drop"], json!(["ALL"]));
+}
+
 #[test]
 fn chart_and_examples_name_the_default_release_of_jitsi() {
     let default = Defaults::default().tag;

@@ -83,12 +83,12 @@ release's namespace does not exist yet, the namespace "default".
 
 {{/*
 The fields of a pod's spec that every part has, and the security context of its container. Call with the part's values.
-After `helm upgrade --reuse-values` from 0.3.0, the values have no security contexts, so the defaults are repeated here.
+After `helm upgrade --reuse-values` from 0.3.0, the values lack the default security contexts, so they are repeated here.
 */}}
 {{- define "roompin.podFields" -}}
-{{- $user := dict "runAsNonRoot" true "runAsUser" 65532 "runAsGroup" 65532 "fsGroup" 65532 -}}
-{{- $default := set $user "seccompProfile" (dict "type" "RuntimeDefault") -}}
-securityContext: {{- .podSecurityContext | default $default | toYaml | nindent 2 }}
+{{- $given := .podSecurityContext | default (dict "runAsUser" 65532 "runAsGroup" 65532 "fsGroup" 65532) -}}
+{{- $restricted := dict "runAsNonRoot" true "seccompProfile" (dict "type" "RuntimeDefault") -}}
+securityContext: {{- mergeOverwrite $restricted $given | toYaml | nindent 2 }}
 {{- with .priorityClassName }}
 priorityClassName: {{ . | quote }}
 {{- end }}
@@ -98,6 +98,6 @@ topologySpreadConstraints: {{- toYaml . | nindent 2 }}
 {{- end -}}
 
 {{- define "roompin.containerSecurity" -}}
-{{- $default := dict "allowPrivilegeEscalation" false "readOnlyRootFilesystem" true "capabilities" (dict "drop" (list "ALL")) -}}
-{{- .securityContext | default $default | toYaml -}}
+{{- $restricted := dict "allowPrivilegeEscalation" false "readOnlyRootFilesystem" true "capabilities" (dict "drop" (list "ALL")) -}}
+{{- mergeOverwrite $restricted (.securityContext | default dict) | toYaml -}}
 {{- end -}}
