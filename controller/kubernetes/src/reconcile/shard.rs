@@ -198,7 +198,7 @@ impl ShardReconciler<'_> {
             Api::namespaced(self.context.client.clone(), &self.shard.namespace().unwrap_or_default());
         let current = apply::read("get the JitsiShard", api.get_opt(&self.shard.name_any())).await?;
 
-        // The generation stands for the spec.
+        // The spec is not compared, because each change of it increases the generation.
         let rest = |shard: &JitsiShard| {
             let metadata = ObjectMeta { resource_version: None, managed_fields: None, ..shard.metadata.clone() };
             (metadata, ShardStatus { groups: Vec::new(), ..shard.status.clone().unwrap_or_default() })

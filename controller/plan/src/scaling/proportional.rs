@@ -80,7 +80,7 @@ fn last_poll(input: &ScalingInput<'_>, interval: Duration, until: Timestamp) -> 
         return None;
     }
 
-    // The second period stands in for an instance that has missed this poll.
+    // If an instance has missed this poll, its sample of the previous period counts.
     Some((at, *periods(input.samples, Basis::Stress, interval, 2, at).first()?))
 }
 
