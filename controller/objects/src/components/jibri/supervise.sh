@@ -9,6 +9,7 @@
 #   result           the result of finalize.sh
 #   crash            how the session was interrupted
 #   hybrid           ffmpeg can write the index of a fragmented file
+#   threshold        the percentage of free disk space at which the kubelet may start to evict pods
 #   stopping, done   the pod is terminating; the outcome has been reported
 state=/run/roompin
 # Disk space in MiB that is kept free for the end of a recording.
@@ -89,8 +90,21 @@ END
     limit=${ROOMPIN_DISK_LIMIT:-0}
     [ "$limit" = 0 ] || [ $((limit - used)) -gt $((limit / 4 < reserve ? limit / 4 : reserve)) ] || return 0
 
-    # By default, the kubelet starts to evict pods at 15 % of free space.
-    [ "$free" -lt $((size * ${ROOMPIN_DISK_FREE_PERCENT:-16} / 100)) ]
+    threshold=${ROOMPIN_EVICTION_PERCENT:-$(cat $state/threshold 2>/dev/null)}
+    [ $((free - reserve)) -lt $((size * ${threshold:-15} / 100)) ]
+}
+
+# A kubelet admits no pod below its threshold for evictions. That is 15 % by default, and 10 % or 5 % in some distributions.
+estimate_threshold() {
+    read -r size free <<END
+$(df -m --output=size,avail /storage | tail -n 1)
+END
+    [ -n "$free" ] || return
+
+    for threshold in 15 10 5 0; do
+        [ "$free" -lt $((size * threshold / 100)) ] || break
+    done
+    echo "$threshold" >$state/threshold
 }
 
 # On SIGTERM, ffmpeg completes its file. Jibri stores that, and reports an error, so that Jicofo tries another recorder.
@@ -231,6 +245,7 @@ case $1 in
         capture "$@"
         ;;
     start)
+        [ -e $state/threshold ] || estimate_threshold
         detect_ffmpeg
         { load_authorities && check_site; } &
         { load_authorities && check_bucket; } &

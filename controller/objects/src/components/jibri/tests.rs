@@ -208,21 +208,27 @@ fn session_ends_if_a_busy_jibri_neither_captures_nor_stores() {
 fn recording_ends_before_its_disk_space() {
     let functions = supervisor_functions();
 
-    for (case, volume, free, used, limit, is_short) in [
-        ("plenty", "empty-dir", 50_000, 9000, "90000", false),
-        ("below a small limit", "empty-dir", 50_000, 70, "100", false),
-        ("near a small limit", "empty-dir", 50_000, 76, "100", true),
-        ("a node above the kubelet's threshold", "empty-dir", 16_500, 5000, "90000", false),
-        ("a small recording on a filling node", "empty-dir", 15_500, 100, "90000", true),
-        ("a volume has no limit", "csi", 9000, 9000, "100", false),
-        ("a full volume", "csi", 200, 10, "100", true),
+    // The disk has 100,000 MiB. Its free space is given for the start of the pod, and for now.
+    for (case, volume, [at_start, free], used, limit, is_short) in [
+        ("plenty", "empty-dir", [60_000, 50_000], 9000, "90000", false),
+        ("below a small limit", "empty-dir", [50_000; 2], 70, "100", false),
+        ("near a small limit", "empty-dir", [50_000; 2], 76, "100", true),
+        ("a node that rests above the kubelet's threshold", "empty-dir", [15_500; 2], 10, "90000", false),
+        ("a small recording on a filling node", "empty-dir", [20_000, 15_200], 100, "90000", true),
+        ("a node that has crossed the threshold", "empty-dir", [20_000, 14_000], 100, "90000", true),
+        ("a kubelet with a lower threshold", "empty-dir", [14_000, 12_000], 2000, "90000", false),
+        ("near that lower threshold", "empty-dir", [14_000, 10_200], 3800, "90000", true),
+        ("a volume has no limit", "csi", [50_000, 9000], 9000, "100", false),
+        ("a full volume", "csi", [50_000, 200], 10, "100", true),
     ] {
-        let fakes = format!(
-            "df() {{ echo 100000 {free} /storage; }}; du() {{ echo {used}; }}; findmnt() {{ echo kubernetes.io~{volume}; }}"
+        let script = format!(
+            "{functions}
+            state=$HERE; du() {{ echo {used}; }}; findmnt() {{ echo kubernetes.io~{volume}; }}
+            df() {{ echo 100000 {at_start}; }}; estimate_threshold
+            df() {{ echo 100000 {free} /storage; }}; is_disk_short x"
         );
-        let env = [("ROOMPIN_DISK_LIMIT", limit)];
 
-        assert_eq!(Shell::new("").run(&format!("{fakes}\n{functions}\nis_disk_short x"), &env), is_short, "{case}");
+        assert_eq!(Shell::new("").run(&script, &[("ROOMPIN_DISK_LIMIT", limit)]), is_short, "{case}");
     }
 }
 
