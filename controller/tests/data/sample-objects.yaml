@@ -223,6 +223,7 @@ data:
     #   result           the result of finalize.sh
     #   crash            how the session was interrupted
     #   hybrid           ffmpeg can write the index of a fragmented file
+    #   threshold        the percentage of free disk space at which the kubelet may start to evict pods
     #   stopping, done   the pod is terminating; the outcome has been reported
     state=/run/roompin
     # Disk space in MiB that is kept free for the end of a recording.
@@ -303,8 +304,21 @@ data:
         limit=${ROOMPIN_DISK_LIMIT:-0}
         [ "$limit" = 0 ] || [ $((limit - used)) -gt $((limit / 4 < reserve ? limit / 4 : reserve)) ] || return 0
 
-        # By default, the kubelet starts to evict pods at 15 % of free space.
-        [ "$free" -lt $((size * ${ROOMPIN_DISK_FREE_PERCENT:-16} / 100)) ]
+        threshold=${ROOMPIN_EVICTION_PERCENT:-$(cat $state/threshold 2>/dev/null)}
+        [ $((free - reserve)) -lt $((size * ${threshold:-15} / 100)) ]
+    }
+
+    # A kubelet admits no pod below its threshold for evictions. That is 15 % by default, and 10 % or 5 % in some distributions.
+    estimate_threshold() {
+        read -r size free <<END
+    $(df -m --output=size,avail /storage | tail -n 1)
+    END
+        [ -n "$free" ] || return
+
+        for threshold in 15 10 5 0; do
+            [ "$free" -lt $((size * threshold / 100)) ] || break
+        done
+        echo "$threshold" >$state/threshold
     }
 
     # On SIGTERM, ffmpeg completes its file. Jibri stores that, and reports an error, so that Jicofo tries another recorder.
@@ -445,6 +459,7 @@ data:
             capture "$@"
             ;;
         start)
+            [ -e $state/threshold ] || estimate_threshold
             detect_ffmpeg
             { load_authorities && check_site; } &
             { load_authorities && check_bucket; } &
@@ -2809,8 +2824,8 @@ kind: Pod
 metadata:
   annotations:
     apps.jit.si/env-checksum: 29b749e20ec657bb
-    apps.jit.si/files-checksum: 153d92f0cb5a94b2
-    apps.jit.si/template-revision: 866eccee93c1cf7c
+    apps.jit.si/files-checksum: 24664fdd574bc65f
+    apps.jit.si/template-revision: 6e3dbd7cfcbae126
     cluster-autoscaler.kubernetes.io/safe-to-evict: "true"
     karpenter.sh/do-not-disrupt: "false"
   labels:
@@ -3015,7 +3030,7 @@ kind: Pod
 metadata:
   annotations:
     apps.jit.si/env-checksum: 29b749e20ec657bb
-    apps.jit.si/files-checksum: 153d92f0cb5a94b2
+    apps.jit.si/files-checksum: 24664fdd574bc65f
     apps.jit.si/protected-until: "1970-01-01T00:00:00Z"
     apps.jit.si/recording-outcome: ""
     apps.jit.si/template-revision: unsettled
@@ -3249,6 +3264,22 @@ metadata:
     uid: "7"
 spec:
   affinity:
+    podAffinity:
+      preferredDuringSchedulingIgnoredDuringExecution:
+      - podAffinityTerm:
+          labelSelector:
+            matchExpressions:
+            - key: apps.jit.si/shard
+              operator: In
+              values:
+              - jitsi-sample-0
+            - key: app.kubernetes.io/component
+              operator: In
+              values:
+              - prosody
+              - jicofo
+          topologyKey: kubernetes.io/hostname
+        weight: 20
     podAntiAffinity:
       preferredDuringSchedulingIgnoredDuringExecution:
       - podAffinityTerm:
@@ -3265,6 +3296,36 @@ spec:
               apps.jit.si/jitsi: jitsi-sample
           topologyKey: kubernetes.io/hostname
         weight: 100
+      - podAffinityTerm:
+          labelSelector:
+            matchExpressions:
+            - key: apps.jit.si/jitsi
+              operator: In
+              values:
+              - jitsi-sample
+            - key: apps.jit.si/shard
+              operator: NotIn
+              values:
+              - jitsi-sample-0
+            - key: apps.jit.si/signalling
+              operator: Exists
+          topologyKey: kubernetes.io/hostname
+        weight: 2
+      - podAffinityTerm:
+          labelSelector:
+            matchExpressions:
+            - key: apps.jit.si/jitsi
+              operator: In
+              values:
+              - jitsi-sample
+            - key: apps.jit.si/shard
+              operator: NotIn
+              values:
+              - jitsi-sample-0
+            - key: apps.jit.si/signalling
+              operator: Exists
+          topologyKey: topology.kubernetes.io/zone
+        weight: 1
   automountServiceAccountToken: false
   containers:
   - env:
@@ -3444,6 +3505,22 @@ metadata:
     uid: "7"
 spec:
   affinity:
+    podAffinity:
+      preferredDuringSchedulingIgnoredDuringExecution:
+      - podAffinityTerm:
+          labelSelector:
+            matchExpressions:
+            - key: apps.jit.si/shard
+              operator: In
+              values:
+              - jitsi-sample-0
+            - key: app.kubernetes.io/component
+              operator: In
+              values:
+              - prosody
+              - jicofo
+          topologyKey: kubernetes.io/hostname
+        weight: 20
     podAntiAffinity:
       preferredDuringSchedulingIgnoredDuringExecution:
       - podAffinityTerm:
@@ -3460,6 +3537,36 @@ spec:
               apps.jit.si/jitsi: jitsi-sample
           topologyKey: kubernetes.io/hostname
         weight: 100
+      - podAffinityTerm:
+          labelSelector:
+            matchExpressions:
+            - key: apps.jit.si/jitsi
+              operator: In
+              values:
+              - jitsi-sample
+            - key: apps.jit.si/shard
+              operator: NotIn
+              values:
+              - jitsi-sample-0
+            - key: apps.jit.si/signalling
+              operator: Exists
+          topologyKey: kubernetes.io/hostname
+        weight: 2
+      - podAffinityTerm:
+          labelSelector:
+            matchExpressions:
+            - key: apps.jit.si/jitsi
+              operator: In
+              values:
+              - jitsi-sample
+            - key: apps.jit.si/shard
+              operator: NotIn
+              values:
+              - jitsi-sample-0
+            - key: apps.jit.si/signalling
+              operator: Exists
+          topologyKey: topology.kubernetes.io/zone
+        weight: 1
   automountServiceAccountToken: false
   containers:
   - env:

@@ -1,11 +1,11 @@
-//! Places a shard's signalling pods, so that the loss of a node or a zone ends as few shards as possible.
+//! Places a shard's pods, so that the loss of a node or a zone ends as few shards as possible.
 //!
-//! The pods prefer each other's node, and avoid the nodes and zones of other shards. These are only preferences, so all
-//! shards can run on one node.
+//! The signalling pods prefer each other's node, and avoid the nodes and zones of other shards. Bridges follow them.
+//! These are only preferences, so all shards can run on one node.
 
 use controller_api::{JITSI_LABEL, SHARD_LABEL, SIGNALLING_LABEL};
 use k8s_openapi::{
-    api::core::v1::{PodAffinityTerm, PodTemplateSpec, WeightedPodAffinityTerm},
+    api::core::v1::{Affinity, PodAffinityTerm, PodTemplateSpec, WeightedPodAffinityTerm},
     apimachinery::pkg::apis::meta::v1::{LabelSelector, LabelSelectorRequirement},
 };
 
@@ -19,6 +19,8 @@ const ZONE: &str = "topology.kubernetes.io/zone";
 const TOGETHER: i32 = 100;
 /// The weight of one pod of another shard, by topology.
 const APART: [(&str, i32); 2] = [(NODE, 10), (ZONE, 5)];
+/// A bridge's weights are divided by this number, so that it would rather have a node without other bridges.
+const BRIDGE_DIVISOR: i32 = 5;
 
 /// Returns whether the component's pod follows the rule, or `None` if the shard survives the loss of that pod.
 pub(crate) fn follows_rule(model: &ShardModel, component: Component) -> Option<bool> {
@@ -44,24 +46,50 @@ pub(crate) fn add(model: &ShardModel, component: Component, revision: &str, temp
         return;
     }
 
-    let affinity = template.spec.get_or_insert_default().affinity.get_or_insert_default();
-    let own_pods = [
+    prefer_own_shard(model, TOGETHER, template);
+    // A shard with this revision counts twice. In an upgrade, a new shard thus joins an old one, which is about to go.
+    for shards in [requirement(SIGNALLING_LABEL, "Exists", &[]), requirement(SIGNALLING_LABEL, "In", &[revision])] {
+        avoid_other_shards(model, shards, APART, template);
+    }
+}
+
+/// Adds the rule to the template of a bridge. Otherwise, one node could have one shard's Jicofo and the other's bridge.
+pub(crate) fn add_to_bridge(model: &ShardModel, template: &mut PodTemplateSpec) {
+    if model.jitsi.is_none() || !model.bridges.pod.default_affinity {
+        return;
+    }
+
+    let apart = APART.map(|(topology, weight)| (topology, weight / BRIDGE_DIVISOR));
+    prefer_own_shard(model, TOGETHER / BRIDGE_DIVISOR, template);
+    avoid_other_shards(model, requirement(SIGNALLING_LABEL, "Exists", &[]), apart, template);
+}
+
+fn prefer_own_shard(model: &ShardModel, weight: i32, template: &mut PodTemplateSpec) {
+    let pods = [
         requirement(SHARD_LABEL, "In", &[&model.name]),
         requirement("app.kubernetes.io/component", "In", &[Component::Prosody.as_str(), Component::Jicofo.as_str()]),
     ];
-    let near = &mut affinity.pod_affinity.get_or_insert_default().preferred_during_scheduling_ignored_during_execution;
-    near.get_or_insert_default().push(term(&own_pods, NODE, TOGETHER));
 
+    let near = affinity(template).pod_affinity.get_or_insert_default();
+    near.preferred_during_scheduling_ignored_during_execution.get_or_insert_default().push(term(&pods, NODE, weight));
+}
+
+fn avoid_other_shards(
+    model: &ShardModel,
+    shards: LabelSelectorRequirement,
+    weights: [(&str, i32); 2],
+    template: &mut PodTemplateSpec,
+) {
     let Some(jitsi) = &model.jitsi else { return };
-    let away = affinity.pod_anti_affinity.get_or_insert_default();
-    let away = away.preferred_during_scheduling_ignored_during_execution.get_or_insert_default();
+    let pods = [requirement(JITSI_LABEL, "In", &[jitsi]), requirement(SHARD_LABEL, "NotIn", &[&model.name]), shards];
 
-    // A shard with this revision counts twice. In an upgrade, a new shard thus joins an old one, which is about to go.
-    for shards in [requirement(SIGNALLING_LABEL, "Exists", &[]), requirement(SIGNALLING_LABEL, "In", &[revision])] {
-        let pods =
-            [requirement(JITSI_LABEL, "In", &[jitsi]), requirement(SHARD_LABEL, "NotIn", &[&model.name]), shards];
-        away.extend(APART.map(|(topology, weight)| term(&pods, topology, weight)));
-    }
+    let away = affinity(template).pod_anti_affinity.get_or_insert_default();
+    let away = away.preferred_during_scheduling_ignored_during_execution.get_or_insert_default();
+    away.extend(weights.map(|(topology, weight)| term(&pods, topology, weight)));
+}
+
+fn affinity(template: &mut PodTemplateSpec) -> &mut Affinity {
+    template.spec.get_or_insert_default().affinity.get_or_insert_default()
 }
 
 fn requirement(key: &str, operator: &str, values: &[&str]) -> LabelSelectorRequirement {

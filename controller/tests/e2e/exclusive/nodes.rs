@@ -13,12 +13,12 @@ use crate::{
     site::{Site, name, resources},
 };
 
-/// Returns the nodes of each shard's web server, Prosody and Jicofo.
+/// Returns the nodes of each shard's web server, Prosody, Jicofo and bridge.
 async fn nodes_by_shard(site: &Site) -> Vec<BTreeSet<String>> {
     let mut all = Vec::new();
     for shard in site.shards().await {
-        let pods = site.pods(&format!("apps.jit.si/signalling,apps.jit.si/shard={}", name(&shard))).await;
-        assert!(pods.len() >= 3, "{pods:?}");
+        let pods = site.pods(&format!("apps.jit.si/shard={}", name(&shard))).await;
+        assert!(pods.len() >= 4, "{pods:?}");
         all.push(pods.iter().map(|pod| pod["spec"]["nodeName"].to_string()).collect());
     }
     all
@@ -83,10 +83,10 @@ async fn filling_disk_ends_the_recording_and_evicts_nothing() {
     exec(&site, "bucket", "touch /tmp/open").await;
     let call = Call::start(&site).await;
 
-    // The kubelet evicts at 300 MiB of free space, which the recording would reach in half a minute.
+    // The kubelet evicts at 300 MiB of free space, so the recording must end in half a minute, at 556 MiB.
     let _restore = RestoreDisk;
     let fill = "cd /var/lib/kubelet; mount -o remount,size=2000m .; \
-        fallocate -l $(($(df -m --output=avail . | tail -n 1) - 350))M filler";
+        fallocate -l $(($(df -m --output=avail . | tail -n 1) - 600))M filler";
     site.run(&format!("deploy/e2e/cluster/on node-2 sh -ec '{fill}'")).await;
     exec(&site, name(&recorder), "curl -s localhost:2222/start/growing").await;
 

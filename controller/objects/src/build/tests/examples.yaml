@@ -303,7 +303,7 @@
   jvb: {env: {AUTOSCALER_SIDECAR_INSTANCE_ID: null}}
   jibri: {env: {AUTOSCALER_SIDECAR_GROUP_NAME: null}}
 
-- why: bridges prefer separate nodes but may share one; pods that carry conferences are not evicted
+- why: bridges prefer separate nodes, and then that of their shard; pods that carry conferences are not evicted
   of: sample
   jvb:
     metadata:
@@ -311,16 +311,20 @@
       annotations: {cluster-autoscaler.kubernetes.io/safe-to-evict: "false"}
     pod:
       affinity:
+        podAffinity: {preferredDuringSchedulingIgnoredDuringExecution: [{weight: 20}]}
         podAntiAffinity:
           requiredDuringSchedulingIgnoredDuringExecution: null
           preferredDuringSchedulingIgnoredDuringExecution:
-          - podAffinityTerm:
+          - weight: 100
+            podAffinityTerm:
               topologyKey: kubernetes.io/hostname
               # Includes the bridges of other shards.
               labelSelector: {matchLabels: {apps.jit.si/jitsi: jitsi-sample, app.kubernetes.io/component: jvb}}
           - podAffinityTerm:
               topologyKey: kubernetes.io/hostname
               labelSelector: {matchLabels: {apps.jit.si/jitsi: jitsi-sample, app.kubernetes.io/component: jibri}}
+          - {weight: 2, podAffinityTerm: {topologyKey: kubernetes.io/hostname}}
+          - {weight: 1, podAffinityTerm: {topologyKey: topology.kubernetes.io/zone}}
   prosody: {metadata: {annotations: {cluster-autoscaler.kubernetes.io/safe-to-evict: "false"}}}
   jicofo: {metadata: {annotations: {cluster-autoscaler.kubernetes.io/safe-to-evict: "false"}}}
   jibri: {metadata: {annotations: {cluster-autoscaler.kubernetes.io/safe-to-evict: "true"}}}
