@@ -560,6 +560,8 @@ apiVersion: v1
 data:
   open-files.conf: |
     worker_rlimit_nofile 65536;
+  prosody.conf: |
+    location @roompin_prosody { proxy_pass http://jitsi-sample-0-prosody.default.svc.cluster.local:5280; }
   real-ip.conf: |
     set_real_ip_from 127.0.0.1;
     set_real_ip_from ::1;
@@ -908,7 +910,7 @@ spec:
     metadata:
       annotations:
         apps.jit.si/env-checksum: 29b749e20ec657bb
-        apps.jit.si/files-checksum: 426105bc1ed80edf
+        apps.jit.si/files-checksum: 07c26eb8ef121520
         cluster-autoscaler.kubernetes.io/safe-to-evict-local-volumes: run,tmp,config,storage
       labels:
         app.kubernetes.io/component: web
@@ -1935,6 +1937,7 @@ spec:
 
             var SESSION_TIMEOUT = 60000;
             var RETRY_TIMEOUT = 45000;
+            var OPEN_TIMEOUTS = [4000, 4000, 8000, 16000];
 
             /**
              * `earlier` has the IDs of the rules that these continue. A guest in the lobby has no seat.
@@ -1994,6 +1997,26 @@ spec:
             /** @param {any} link @returns {void} */
             function keepRetrying(link) {
               if (Date.now() - session.heardAt < RETRY_TIMEOUT) link._resumeTask._resumeRetryN = 0;
+            }
+
+            /** @type {{ socket?: WebSocket, since: number, replaced: number }} */
+            var attempt = { since: 0, replaced: 0 };
+
+            /** @returns {void} */
+            function replaceStalledSocket() {
+              var link = feature('base/connection'), connection = link.connecting || link.connection;
+              var transport = last.conference && connection && connection.xmpp.connection._stropheConn._proto;
+              var socket = transport && transport.socket;
+              if (!socket) return;
+
+              if (socket.readyState === socket.OPEN) attempt.replaced = 0;
+              if (socket !== attempt.socket) Object.assign(attempt, { socket: socket, since: Date.now() });
+
+              var isStalled = socket.readyState === socket.CONNECTING && Date.now() - attempt.since >= OPEN_TIMEOUTS[attempt.replaced];
+              if (!isStalled) return;
+
+              attempt.replaced++;
+              transport._connect();
             }
 
             /** @param {any} connection @returns {void} */
@@ -2474,7 +2497,7 @@ spec:
               guarded(update)();
 
               var steps = [watchClock, proceed, explainWait, explainLock, warnOfLostActions, watchMedia, watchSession, watchRecordings,
-                showArrivalsAndDepartures];
+                replaceStalledSocket, showArrivalsAndDepartures];
               steps.forEach(function (step) { setInterval(guarded(step), 250); });
             });
 
@@ -2531,6 +2554,10 @@ spec:
           name: roompin-real-ip
           readOnly: true
           subPath: real-ip.conf
+        - mountPath: /config/nginx-custom/roompin-prosody.conf
+          name: roompin-prosody
+          readOnly: true
+          subPath: prosody.conf
       enableServiceLinks: false
       securityContext:
         fsGroup: 1000
@@ -2565,6 +2592,12 @@ spec:
             path: real-ip.conf
           name: jitsi-sample-0-web
         name: roompin-real-ip
+      - configMap:
+          items:
+          - key: prosody.conf
+            path: prosody.conf
+          name: jitsi-sample-0-web
+        name: roompin-prosody
 ---
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy

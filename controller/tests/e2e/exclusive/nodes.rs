@@ -1,4 +1,4 @@
-//! Pods share their nodes: with other shards, with busy neighbours, and on one disk.
+//! Pods share their nodes: with other shards, with busy neighbours, with the cluster's DNS, and on one disk.
 
 use std::collections::BTreeSet;
 
@@ -55,6 +55,35 @@ async fn busy_neighbour_adds_no_bridge() {
     let bridges = site.shards().await[0]["status"]["groups"][0].clone();
     assert_eq!([&bridges["desired"], &bridges["stress"]], [&json!(2), &json!("0.01")]);
     call.end().await;
+}
+
+/// Runs the cluster's DNS again, even if the scenario fails.
+struct RestoreDns;
+
+impl Drop for RestoreDns {
+    fn drop(&mut self) {
+        let patch = r#"{"spec": {"template": {"spec": {"nodeSelector": null}}}}"#;
+        for arguments in
+            [["patch", "ds/coredns", "--patch", patch], ["rollout", "status", "ds/coredns", "--timeout=2m"]]
+        {
+            let _ = crate::cluster::command("kubectl").args(["--namespace", "kube-system"]).args(arguments).status();
+        }
+    }
+}
+
+/// This scenario needs the project's own cluster.
+#[tokio::test]
+async fn meeting_starts_while_the_cluster_has_no_dns() {
+    let site = Site::install("dns", exposure("podIP", 10_000)).await;
+
+    let _restore = RestoreDns;
+    let patch = json!({"spec": {"template": {"spec": {"nodeSelector": {"node": "none"}}}}});
+    site.run(&format!("kubectl --namespace kube-system patch ds/coredns --patch '{patch}'")).await;
+
+    // Together, these outlast the answers that nginx has cached.
+    site.observe().await;
+    site.observe().await;
+    Call::start(&site).await.end().await;
 }
 
 /// Restores the disk of `node-2`, even if the scenario fails.

@@ -19,6 +19,7 @@ pub(super) const CONNECTIONS: &str = "16384";
 /// The nginx directive that raises the limit on open files. containerd's default limit is 1024, unless a process raises
 /// it.
 const OPEN_FILES: &str = "worker_rlimit_nofile 65536;\n";
+const PROSODY_PATH: &str = "/config/nginx-custom/roompin-prosody.conf";
 
 /// Variables with URLs whose host names nginx resolves at run time.
 const RESOLVED_VARIABLES: [&str; 2] = ["WHITEBOARD_COLLAB_SERVER_URL_BASE", "XMPP_BOSH_URL_BASE"];
@@ -54,7 +55,23 @@ pub(super) fn data(model: &ShardModel) -> BTreeMap<&'static str, String> {
     let real_ip = format!("{trusted}real_ip_header X-Forwarded-For;\nreal_ip_recursive on;\n");
 
     let visitors = visitors::nginx::content(model).map(|content| (visitors::nginx::KEY, content));
-    [("open-files.conf", OPEN_FILES.to_owned()), ("real-ip.conf", real_ip)].into_iter().chain(visitors).collect()
+    let prosody = prosody_upstream(model).map(|content| ("prosody.conf", content));
+    let files = [("open-files.conf", OPEN_FILES.to_owned()), ("real-ip.conf", real_ip)];
+    files.into_iter().chain(prosody).chain(visitors).collect()
+}
+
+/// Returns the URL of the shard's Prosody, with the short name of its Service.
+pub(super) fn prosody_url(model: &ShardModel) -> String {
+    format!("http://{}:5280", name(&model.name, Component::Prosody))
+}
+
+/// Makes nginx resolve Prosody's name once, at its start. Otherwise, all shards would fail with the node that runs the
+/// cluster's DNS. The image's locations contain variables, but use the address of any `proxy_pass` without them.
+///
+/// A standalone shard keeps resolving the name, because nothing would replace it if its Service got another address.
+fn prosody_upstream(model: &ShardModel) -> Option<String> {
+    let url = fully_qualified(model, &prosody_url(model)).filter(|_| model.jitsi.is_some())?;
+    Some(format!("location @roompin_prosody {{ proxy_pass {url}; }}\n"))
 }
 
 fn config_name(model: &ShardModel) -> String {
@@ -82,6 +99,8 @@ pub(super) fn files(model: &ShardModel) -> impl Iterator<Item = WebFile> {
 
     let optional = all.into_iter().filter(move |(part, _, _, path)| !is_overridden(part, path));
     let visitors = model.visitors.as_ref().map(|_| ("roompin-visitors", visitors::nginx::KEY, visitors::nginx::PATH));
-    let files = optional.map(|(_, volume, key, path)| (volume, key, path)).chain(visitors);
+    let prosody = prosody_upstream(model).filter(|_| !is_overridden(PROSODY_PATH, PROSODY_PATH));
+    let prosody = prosody.map(|_| ("roompin-prosody", "prosody.conf", PROSODY_PATH));
+    let files = optional.map(|(_, volume, key, path)| (volume, key, path)).chain(prosody).chain(visitors);
     files.map(|(volume, key, path)| WebFile { volume, config_map: config_name(model), key, path })
 }

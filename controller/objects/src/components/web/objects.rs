@@ -7,7 +7,7 @@ use super::nginx;
 use crate::{
     model::{Component, ShardModel},
     resources::{
-        labels::{Target, name, shard_pods},
+        labels::{Target, shard_pods},
         object::{Object, checksum},
         placement,
         pod::{self, Parts},
@@ -27,7 +27,7 @@ const REJOIN_SCRIPT: &str = include_str!("../../../../../deploy/shard/rejoin.js"
 
 pub(super) fn deployment(shard: &WiredShard<'_>) -> Object {
     let model = shard.model;
-    let bosh = format!("http://{}:5280", name(&model.name, Component::Prosody));
+    let bosh = nginx::prosody_url(model);
     let defaults = [
         // Hide the shard's name from clients. A client that knows which shard served its page leaves a meeting that is
         // on any other shard, even if the room started there or has moved there.
