@@ -917,6 +917,7 @@ function hideEncryptionWarning() {
 
 var SESSION_TIMEOUT = 60000;
 var RETRY_TIMEOUT = 45000;
+var OPEN_TIMEOUTS = [4000, 4000, 8000, 16000];
 
 /**
  * `earlier` has the IDs of the rules that these continue. A guest in the lobby has no seat.
@@ -976,6 +977,26 @@ function withoutOwnParameters(url) {
 /** @param {any} link @returns {void} */
 function keepRetrying(link) {
   if (Date.now() - session.heardAt < RETRY_TIMEOUT) link._resumeTask._resumeRetryN = 0;
+}
+
+/** @type {{ socket?: WebSocket, since: number, replaced: number }} */
+var attempt = { since: 0, replaced: 0 };
+
+/** @returns {void} */
+function replaceStalledSocket() {
+  var link = feature('base/connection'), connection = link.connecting || link.connection;
+  var transport = last.conference && connection && connection.xmpp.connection._stropheConn._proto;
+  var socket = transport && transport.socket;
+  if (!socket) return;
+
+  if (socket.readyState === socket.OPEN) attempt.replaced = 0;
+  if (socket !== attempt.socket) Object.assign(attempt, { socket: socket, since: Date.now() });
+
+  var isStalled = socket.readyState === socket.CONNECTING && Date.now() - attempt.since >= OPEN_TIMEOUTS[attempt.replaced];
+  if (!isStalled) return;
+
+  attempt.replaced++;
+  transport._connect();
 }
 
 /** @param {any} connection @returns {void} */
@@ -1456,7 +1477,7 @@ setTimeout(function start() {
   guarded(update)();
 
   var steps = [watchClock, proceed, explainWait, explainLock, warnOfLostActions, watchMedia, watchSession, watchRecordings,
-    showArrivalsAndDepartures];
+    replaceStalledSocket, showArrivalsAndDepartures];
   steps.forEach(function (step) { setInterval(guarded(step), 250); });
 });
 

@@ -10,7 +10,7 @@ import { arrive, leave, resume, watchClock, watchHangup } from './move.js';
 import { explainLock, hideByTitle, noteLock, quiet, showArrivalsAndDepartures } from './notices.js';
 import { watchRecordings, watchRequests } from './recordings.js';
 import { hideEncryptionWarning, muteAfterReload, rememberRoom, showEncryptionWarning } from './reload.js';
-import { readRules, startSession, watchSession } from './session.js';
+import { readRules, replaceStalledSocket, startSession, watchSession } from './session.js';
 import { watchShare } from './sharing.js';
 import { advance, enter, explainWait, handleExpiredToken, isOver, state } from './states.js';
 import { releaseDevices, withheld, withholdTracks } from './tracks.js';
@@ -111,6 +111,6 @@ setTimeout(function start() {
   guarded(update)();
 
   const steps = [watchClock, proceed, explainWait, explainLock, warnOfLostActions, watchMedia, watchSession, watchRecordings,
-    showArrivalsAndDepartures];
+    replaceStalledSocket, showArrivalsAndDepartures];
   steps.forEach(function (step) { setInterval(guarded(step), 250); });
 });

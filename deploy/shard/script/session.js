@@ -7,6 +7,8 @@ import { feature, guarded, joinedConference, last, missing } from './application
 const SESSION_TIMEOUT = 60000;
 // Milliseconds without a word from the server for which failed attempts to resume are not counted.
 const RETRY_TIMEOUT = 45000;
+// Milliseconds after which each of the first attempts to open a WebSocket is repeated. They grow, as a shard may be slow.
+const OPEN_TIMEOUTS = [4000, 4000, 8000, 16000];
 
 /**
  * `earlier` has the IDs of the rules that these continue. A guest in the lobby has no seat.
@@ -74,6 +76,29 @@ export function withoutOwnParameters(url) {
 /** @param {any} link @returns {void} */
 function keepRetrying(link) {
   if (Date.now() - session.heardAt < RETRY_TIMEOUT) link._resumeTask._resumeRetryN = 0;
+}
+
+// The WebSocket that is being opened, and the number of attempts that it has replaced.
+/** @type {{ socket?: WebSocket, since: number, replaced: number }} */
+const attempt = { since: 0, replaced: 0 };
+
+// For up to a minute, a load balancer or an ingress sends some connections to a machine that has lost power. The browser
+// would wait for longer than the session lasts. The application does not notice the new attempt.
+/** @returns {void} */
+export function replaceStalledSocket() {
+  const link = feature('base/connection'), connection = link.connecting || link.connection;
+  const transport = last.conference && connection && connection.xmpp.connection._stropheConn._proto;
+  const socket = transport && transport.socket;
+  if (!socket) return;
+
+  if (socket.readyState === socket.OPEN) attempt.replaced = 0;
+  if (socket !== attempt.socket) Object.assign(attempt, { socket: socket, since: Date.now() });
+
+  const isStalled = socket.readyState === socket.CONNECTING && Date.now() - attempt.since >= OPEN_TIMEOUTS[attempt.replaced];
+  if (!isStalled) return;
+
+  attempt.replaced++;
+  transport._connect();
 }
 
 /** @param {any} connection @returns {void} */

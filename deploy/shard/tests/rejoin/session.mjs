@@ -59,3 +59,22 @@ test("failed attempts to resume count only once the session is about to expire",
     assert.equal(page.link._resumeTask._resumeRetryN, expected);
   }
 });
+
+test("WebSocket that does not open is replaced four times, and again in the next outage", () => {
+  const page = new ConnectedPage();
+  const open = (readyState) => (transport.socket = { CONNECTING: 0, OPEN: 1, readyState });
+  const transport = {
+    attempts: 0,
+    _connect() {
+      this.attempts++;
+      open(0);
+    },
+  };
+  page.link._stropheConn._proto = transport;
+
+  for (const [readyState, milliseconds, expected] of [[0, 3000, 0], [0, 90_000, 4], [1, 60_000, 4], [0, 5000, 5]]) {
+    open(readyState);
+    page.wait(milliseconds);
+    assert.equal(transport.attempts, expected);
+  }
+});
