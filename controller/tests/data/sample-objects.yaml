@@ -720,6 +720,10 @@ spec:
                   values:
                   - prosody
                   - jicofo
+                - key: apps.jit.si/signalling
+                  operator: In
+                  values:
+                  - 5af331a49203b0f7-f21304fa68a7302a
               topologyKey: kubernetes.io/hostname
             weight: 100
         podAntiAffinity:
@@ -937,6 +941,10 @@ spec:
                   values:
                   - prosody
                   - jicofo
+                - key: apps.jit.si/signalling
+                  operator: In
+                  values:
+                  - 5af331a49203b0f7-f21304fa68a7302a
               topologyKey: kubernetes.io/hostname
             weight: 100
         podAntiAffinity:
@@ -3311,6 +3319,10 @@ spec:
               values:
               - prosody
               - jicofo
+            - key: apps.jit.si/signalling
+              operator: In
+              values:
+              - 5af331a49203b0f7-f21304fa68a7302a
           topologyKey: kubernetes.io/hostname
         weight: 20
     podAntiAffinity:
@@ -3552,6 +3564,10 @@ spec:
               values:
               - prosody
               - jicofo
+            - key: apps.jit.si/signalling
+              operator: In
+              values:
+              - 5af331a49203b0f7-f21304fa68a7302a
           topologyKey: kubernetes.io/hostname
         weight: 20
     podAntiAffinity:
@@ -4265,6 +4281,10 @@ spec:
                   values:
                   - prosody
                   - jicofo
+                - key: apps.jit.si/signalling
+                  operator: In
+                  values:
+                  - 5af331a49203b0f7-f21304fa68a7302a
               topologyKey: kubernetes.io/hostname
             weight: 100
         podAntiAffinity:

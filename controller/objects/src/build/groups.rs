@@ -6,18 +6,22 @@
 use controller_api::GroupKind;
 use k8s_openapi::api::core::v1::Pod;
 
+use super::signalling_revision;
 use crate::{
     components::{
         jibri::{self, objects::RecorderSettings},
         jigasi, jvb, wire,
     },
     model::{JigasiModel, ShardModel},
-    resources::bare_pod::InstanceSettings,
+    resources::{bare_pod::InstanceSettings, placement},
 };
 
 /// Builds the pod of one bridge. `settled` is false while the shared environment in the cluster is outdated.
 pub fn bridge(model: &ShardModel, instance: &InstanceSettings, settled: bool) -> Pod {
-    jvb::objects::bridge(&wire(model), instance, settled)
+    let mut pod = jvb::objects::bridge(&wire(model), instance, settled);
+    // The bridge's own revision leaves this out, so that no running bridge is replaced for it.
+    placement::add_to_bridge(model, &signalling_revision(model), &mut pod);
+    pod
 }
 
 /// Returns the checksum of the bridges' pod template. It excludes the settings of an individual bridge: its name, its

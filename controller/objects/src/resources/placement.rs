@@ -5,7 +5,7 @@
 
 use controller_api::{JITSI_LABEL, SHARD_LABEL, SIGNALLING_LABEL};
 use k8s_openapi::{
-    api::core::v1::{Affinity, PodAffinityTerm, PodTemplateSpec, WeightedPodAffinityTerm},
+    api::core::v1::{Affinity, Pod, PodAffinityTerm, PodTemplateSpec, WeightedPodAffinityTerm},
     apimachinery::pkg::apis::meta::v1::{LabelSelector, LabelSelectorRequirement},
 };
 
@@ -46,31 +46,35 @@ pub(crate) fn add(model: &ShardModel, component: Component, revision: &str, temp
         return;
     }
 
-    prefer_own_shard(model, TOGETHER, template);
+    let affinity = template.spec.get_or_insert_default().affinity.get_or_insert_default();
+    prefer_own_shard(model, revision, TOGETHER, affinity);
     // A shard with this revision counts twice. In an upgrade, a new shard thus joins an old one, which is about to go.
     for shards in [requirement(SIGNALLING_LABEL, "Exists", &[]), requirement(SIGNALLING_LABEL, "In", &[revision])] {
-        avoid_other_shards(model, shards, APART, template);
+        avoid_other_shards(model, shards, APART, affinity);
     }
 }
 
-/// Adds the rule to the template of a bridge. Otherwise, one node could have one shard's Jicofo and the other's bridge.
-pub(crate) fn add_to_bridge(model: &ShardModel, template: &mut PodTemplateSpec) {
+/// Adds the rule to a bridge. Otherwise, one node could have one shard's Jicofo and the other's bridge.
+pub(crate) fn add_to_bridge(model: &ShardModel, revision: &str, pod: &mut Pod) {
     if model.jitsi.is_none() || !model.bridges.pod.default_affinity {
         return;
     }
 
+    let affinity = pod.spec.get_or_insert_default().affinity.get_or_insert_default();
     let apart = APART.map(|(topology, weight)| (topology, weight / BRIDGE_DIVISOR));
-    prefer_own_shard(model, TOGETHER / BRIDGE_DIVISOR, template);
-    avoid_other_shards(model, requirement(SIGNALLING_LABEL, "Exists", &[]), apart, template);
+    prefer_own_shard(model, revision, TOGETHER / BRIDGE_DIVISOR, affinity);
+    avoid_other_shards(model, requirement(SIGNALLING_LABEL, "Exists", &[]), apart, affinity);
 }
 
-fn prefer_own_shard(model: &ShardModel, weight: i32, template: &mut PodTemplateSpec) {
-    let pods = [
+fn prefer_own_shard(model: &ShardModel, revision: &str, weight: i32, affinity: &mut Affinity) {
+    let mut pods = vec![
         requirement(SHARD_LABEL, "In", &[&model.name]),
         requirement("app.kubernetes.io/component", "In", &[Component::Prosody.as_str(), Component::Jicofo.as_str()]),
     ];
+    // In an upgrade, the pods of an earlier shard with this name may still be terminating.
+    pods.extend(model.jitsi.as_ref().map(|_| requirement(SIGNALLING_LABEL, "In", &[revision])));
 
-    let near = affinity(template).pod_affinity.get_or_insert_default();
+    let near = affinity.pod_affinity.get_or_insert_default();
     near.preferred_during_scheduling_ignored_during_execution.get_or_insert_default().push(term(&pods, NODE, weight));
 }
 
@@ -78,18 +82,14 @@ fn avoid_other_shards(
     model: &ShardModel,
     shards: LabelSelectorRequirement,
     weights: [(&str, i32); 2],
-    template: &mut PodTemplateSpec,
+    affinity: &mut Affinity,
 ) {
     let Some(jitsi) = &model.jitsi else { return };
     let pods = [requirement(JITSI_LABEL, "In", &[jitsi]), requirement(SHARD_LABEL, "NotIn", &[&model.name]), shards];
 
-    let away = affinity(template).pod_anti_affinity.get_or_insert_default();
+    let away = affinity.pod_anti_affinity.get_or_insert_default();
     let away = away.preferred_during_scheduling_ignored_during_execution.get_or_insert_default();
     away.extend(weights.map(|(topology, weight)| term(&pods, topology, weight)));
-}
-
-fn affinity(template: &mut PodTemplateSpec) -> &mut Affinity {
-    template.spec.get_or_insert_default().affinity.get_or_insert_default()
 }
 
 fn requirement(key: &str, operator: &str, values: &[&str]) -> LabelSelectorRequirement {

@@ -128,7 +128,7 @@
           preferredDuringSchedulingIgnoredDuringExecution:
           - podAffinityTerm:
               topologyKey: kubernetes.io/hostname
-              labelSelector: {matchExpressions: [{values: [meet-0]}, {values: [prosody, jicofo]}]}
+              labelSelector: {matchExpressions: [{values: [meet-0]}, {values: [prosody, jicofo]}, {key: apps.jit.si/signalling}]}
   jvb:
     env: {JVB_ADVERTISE_IPS: 198.51.100.1}
     pod: {affinity: null}
@@ -311,7 +311,13 @@
       annotations: {cluster-autoscaler.kubernetes.io/safe-to-evict: "false"}
     pod:
       affinity:
-        podAffinity: {preferredDuringSchedulingIgnoredDuringExecution: [{weight: 20}]}
+        podAffinity:
+          preferredDuringSchedulingIgnoredDuringExecution:
+          - weight: 20
+            podAffinityTerm:
+              # The last key excludes an earlier shard with the same name.
+              labelSelector:
+                matchExpressions: [{key: apps.jit.si/shard}, {key: app.kubernetes.io/component}, {key: apps.jit.si/signalling}]
         podAntiAffinity:
           requiredDuringSchedulingIgnoredDuringExecution: null
           preferredDuringSchedulingIgnoredDuringExecution:

@@ -20,7 +20,7 @@ use crate::{
         env, java,
         labels::{name, pods_in_all_shards, selector, shard_meta, shard_pods},
         object::{Object, checksum},
-        overlay, placement,
+        overlay,
         pod::{self, Parts},
         shard::WiredShard,
     },
@@ -117,13 +117,7 @@ pub(crate) fn brewery_address(shard: &WiredShard<'_>, pod: &str) -> String {
 }
 
 fn with_overlays(shard: &WiredShard<'_>, instance: &InstanceSettings) -> PodTemplateSpec {
-    let mut template = template(shard, instance);
-    // The revision is computed without a name. It leaves out this rule, for which no running bridge is replaced.
-    if !instance.name.is_empty() {
-        placement::add_to_bridge(shard.model, &mut template);
-    }
-
-    let mut template = shard.finish(JVB, template);
+    let mut template = shard.finish(JVB, template(shard, instance));
     if let Some(options) = stress::java_options(&shard.model.bridges) {
         java::add_options(shard.model, JVB, &options, &mut template);
     }
