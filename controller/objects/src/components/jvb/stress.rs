@@ -15,6 +15,7 @@ use crate::{
 const PACKETS_PER_CORE: f64 = 20_000.0;
 /// The cores on which a bridge without a limit counts. They give the bridge's own default of 50,000 packets per second.
 const DEFAULT_CORES: f64 = 2.5;
+const SECTION: &str = "-Dvideobridge.load-management.load-measurements";
 /// The mounts with which an operator configures the bridge. A Java option would override that configuration.
 const CUSTOM_CONFIGURATION: [&str; 2] = ["/config", "/config/custom-jvb.conf"];
 
@@ -26,6 +27,10 @@ pub fn packet_capacity(bridges: &BridgesModel) -> Option<f64> {
         return None;
     }
 
+    if let Some(capacity) = own_threshold(bridges) {
+        return Some(capacity);
+    }
+
     let resources = json!(bridges.pod.resources);
     let cores = |list: &str| amount(&resources[list]["cpu"]).filter(|cores| *cores > 0.0);
     let cores = cores("limits").unwrap_or_else(|| cores("requests").unwrap_or_default().max(DEFAULT_CORES));
@@ -33,14 +38,23 @@ pub fn packet_capacity(bridges: &BridgesModel) -> Option<f64> {
     Some((cores * PACKETS_PER_CORE).round())
 }
 
+/// Returns the threshold that the operator has set with a Java option.
+fn own_threshold(bridges: &BridgesModel) -> Option<f64> {
+    let options =
+        bridges.pod.env.iter().filter_map(|variable| variable.value.as_deref()).flat_map(str::split_whitespace);
+    let mut values =
+        options.filter_map(|option| option.strip_prefix(SECTION)?.strip_prefix(".packet-rate.load-threshold="));
+
+    values.next_back()?.parse().ok().filter(|threshold: &f64| threshold.is_normal() && *threshold > 0.0)
+}
+
 /// Returns the Java options that select the measure, if there are any.
 pub(crate) fn java_options(bridges: &BridgesModel) -> Option<String> {
     let capacity = packet_capacity(bridges)?;
-    let section = "-Dvideobridge.load-management.load-measurements";
 
     Some(format!(
-        "{section}.load-measurement=packet-rate {section}.packet-rate.load-threshold={capacity} \
-         {section}.packet-rate.recovery-threshold={:.0}",
+        "{SECTION}.load-measurement=packet-rate {SECTION}.packet-rate.load-threshold={capacity} \
+         {SECTION}.packet-rate.recovery-threshold={:.0}",
         capacity * 0.8
     ))
 }

@@ -243,10 +243,13 @@ fn autoscaled_bridge_reports_its_packet_rate_relative_to_its_cores() {
     let custom = json!([{"name": "mine", "mountPath": "/config/custom-jvb.conf", "subPath": "jvb.conf"}]);
     let volumes = json!([{"name": "mine", "configMap": {"name": "mine"}}]);
 
+    let option = "-Dvideobridge.load-management.load-measurements.packet-rate.load-threshold";
+
     for (mut jvb, threshold) in [
         (json!({}), Some(50_000)),
         (json!({"resources": {"requests": {"cpu": "8"}}}), Some(160_000)),
         (json!({"resources": {"requests": {"cpu": "500m"}, "limits": {"cpu": "1500m"}}}), Some(30_000)),
+        (json!({"env": [{"name": "_JAVA_OPTIONS", "value": format!("-Xss1m {option}=90000")}]}), Some(90_000)),
         (json!({"volumeMounts": custom, "volumes": volumes}), None),
     ] {
         jvb["strategy"] = json!({"type": "autoscaled", "maxReplicas": 3});
