@@ -61,7 +61,7 @@ pub(super) fn waiting(
         let has_no_stress = status.fresh.is_some_and(|report| report.stress.is_none_or(|stress| stress == 0.0));
         has_no_stress && status.people() >= Some(NOTICEABLE_PARTICIPANTS)
     });
-    messages.extend(unmeasured.map(|names| format!("{names} has participants but reports no stress")));
+    messages.extend(unmeasured.map(|names| format!("{names} reported participants but no stress")));
 
     messages.extend(describe_draining(rules, statuses, choice));
     messages

@@ -214,7 +214,7 @@ fn status_lists_what_the_group_is_waiting_for() {
             "1 pod unschedulable since 1971-01-01T00:00:40Z",
             "x-jvb-1 is ready but not reporting",
             "x-jvb-0 reported an unhealthy status",
-            "x-jvb-4 has participants but reports no stress",
+            "x-jvb-4 reported participants but no stress",
             "1 draining or stopping with 7 participants, until 1971-01-01T01:00:40Z at the latest",
         ]
     );

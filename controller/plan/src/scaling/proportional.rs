@@ -68,8 +68,10 @@ pub(super) fn scale_up(input: &ScalingInput<'_>, options: &Options, desired: i32
     let rise = expected_rise(input, options, total);
     let count = needed(total + rise, options.up_threshold, options.max.min(limit));
 
-    let why =
-        format!("a total stress of {total:.2}, rising by {rise:.2}, reaches {} per instance", options.up_threshold);
+    let why = format!(
+        "a total stress of {total:.2} and an expected rise of {rise:.2} exceed {} per instance",
+        options.up_threshold
+    );
     (count > desired).then_some(Target { count, why, periods })
 }
 

@@ -214,12 +214,12 @@ machines: {<<: *pod, name: a}";
 fn security_context_without_its_defaults_is_still_restricted() {
     let values = "
 controller:
-  podSecurityContext: {runAsNonRoot: null, seccompProfile: null, fsGroup: 7}
+  podSecurityContext: {runAsNonRoot: null, runAsUser: null, seccompProfile: null, fsGroup: 7}
   securityContext: {allowPrivilegeEscalation: null, capabilities: null, procMount: Default}";
     let objects = template(values, &[]).unwrap();
 
     let pod = &of_kind(&objects, "Deployment")[0]["spec"]["template"]["spec"]["securityContext"];
-    assert_eq!([&pod["runAsNonRoot"], &pod["fsGroup"]], [&json!(true), &json!(7)]);
+    assert_eq!(json!([pod["runAsNonRoot"], pod["runAsUser"], pod["fsGroup"]]), json!([true, 65532, 7]));
     assert_eq!(pod["seccompProfile"]["type"], "RuntimeDefault");
 
     let container = &container(&objects, "Deployment")["securityContext"];

@@ -86,8 +86,11 @@ The fields of a pod's spec that every part has, and the security context of its 
 After `helm upgrade --reuse-values` from 0.3.0, the values lack the default security contexts, so they are repeated here.
 */}}
 {{- define "roompin.podFields" -}}
-{{- $given := .podSecurityContext | default (dict "runAsUser" 65532 "runAsGroup" 65532 "fsGroup" 65532) -}}
+{{- $given := .podSecurityContext | default dict -}}
 {{- $restricted := dict "runAsNonRoot" true "seccompProfile" (dict "type" "RuntimeDefault") -}}
+{{- if not (hasKey $given "runAsNonRoot") -}}
+{{- $restricted = merge $restricted (dict "runAsUser" 65532 "runAsGroup" 65532 "fsGroup" 65532) -}}
+{{- end -}}
 securityContext: {{- mergeOverwrite $restricted $given | toYaml | nindent 2 }}
 {{- with .priorityClassName }}
 priorityClassName: {{ . | quote }}

@@ -28,8 +28,8 @@ impl JitsiReconciler<'_> {
         }
 
         let text = format!(
-            "The loss of the node {node} would end all shards. Delete one JitsiShard, so that its replacement starts \
-             on another node."
+            "The loss of the node {node} would end all shards. Once another node has room and is not cordoned, delete \
+             one JitsiShard, so that its replacement starts there."
         );
         Ok(Some(Fact::new(kinds::SHARDS_SHARE_NODE, true, "SingleNode", text)))
     }
