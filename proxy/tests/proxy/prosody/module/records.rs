@@ -11,7 +11,7 @@ use super::{
     scripted::{GENERATION, REFUSED, RULES_ID, Room, Shard, password},
     site::{MODERATOR, NEEDS_PASSWORD, PARTICIPANT},
 };
-use crate::prosody::session::Session;
+use crate::{prosody::session::Session, support::until};
 
 /// Returns an answer with a record whose password and rules ID are `label`.
 fn answer(room: &Room<'_>, label: &str, (generation, revision): (u64, u64)) -> Value {
@@ -212,5 +212,8 @@ async fn rules_outlast_the_seat_timeout_while_all_replicas_are_away_but_not_for_
     guest.control("skip", "300").await;
     guest.control("run", "1").await;
     guest.control("announce", "").await;
+
+    // The announcement only schedules the check of the room.
+    until("the seats to expire", async || !shard.log_lines("has not returned in time").is_empty()).await;
     assert_eq!(room.attempt("next").await, PARTICIPANT);
 }
