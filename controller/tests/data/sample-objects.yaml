@@ -305,6 +305,8 @@ data:
         [ "$limit" = 0 ] || [ $((limit - used)) -gt $((limit / 4 < reserve ? limit / 4 : reserve)) ] || return 0
 
         threshold=${ROOMPIN_EVICTION_PERCENT:-$(cat $state/threshold 2>/dev/null)}
+        # The kubelet's own spelling is `10%`, and an error in the arithmetic would end this script.
+        threshold=${threshold%%[!0-9]*}
         [ $((free - reserve)) -lt $((size * ${threshold:-15} / 100)) ]
     }
 
@@ -2865,8 +2867,8 @@ kind: Pod
 metadata:
   annotations:
     apps.jit.si/env-checksum: 29b749e20ec657bb
-    apps.jit.si/files-checksum: 24664fdd574bc65f
-    apps.jit.si/template-revision: 6e3dbd7cfcbae126
+    apps.jit.si/files-checksum: 2fb9e36bdcf61fe9
+    apps.jit.si/template-revision: 91ecb261206f7a57
     cluster-autoscaler.kubernetes.io/safe-to-evict: "true"
     karpenter.sh/do-not-disrupt: "false"
   labels:
@@ -3071,7 +3073,7 @@ kind: Pod
 metadata:
   annotations:
     apps.jit.si/env-checksum: 29b749e20ec657bb
-    apps.jit.si/files-checksum: 24664fdd574bc65f
+    apps.jit.si/files-checksum: 2fb9e36bdcf61fe9
     apps.jit.si/protected-until: "1970-01-01T00:00:00Z"
     apps.jit.si/recording-outcome: ""
     apps.jit.si/template-revision: unsettled

@@ -91,6 +91,8 @@ END
     [ "$limit" = 0 ] || [ $((limit - used)) -gt $((limit / 4 < reserve ? limit / 4 : reserve)) ] || return 0
 
     threshold=${ROOMPIN_EVICTION_PERCENT:-$(cat $state/threshold 2>/dev/null)}
+    # The kubelet's own spelling is `10%`, and an error in the arithmetic would end this script.
+    threshold=${threshold%%[!0-9]*}
     [ $((free - reserve)) -lt $((size * ${threshold:-15} / 100)) ]
 }
 

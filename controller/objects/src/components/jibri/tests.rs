@@ -234,6 +234,17 @@ fn recording_ends_before_its_disk_space() {
 
 // Uses real processes.
 #[test]
+fn eviction_threshold_can_have_a_percent_sign() {
+    let fakes = "df() { echo 100000 19000 /storage; }; du() { echo 1; }; findmnt() { echo kubernetes.io~empty-dir; }";
+    let script = format!("{}\n{fakes}\nis_disk_short x", supervisor_functions());
+
+    for (threshold, is_short) in [("10", false), ("20", true), ("20%", true)] {
+        assert_eq!(Shell::new("").run(&script, &[("ROOMPIN_EVICTION_PERCENT", threshold)]), is_short, "{threshold}");
+    }
+}
+
+// Uses real processes.
+#[test]
 fn both_scripts_trust_the_authorities_of_the_image() {
     let supervisor = format!("{}\nload_authorities; curl", supervisor_functions());
 
