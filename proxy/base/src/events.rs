@@ -252,7 +252,8 @@ mod tests {
             events.record(Category::Proxy, Severity::Info, None, n.to_string());
         }
         let kept = events.after(0);
-        assert_eq!((kept.len(), kept[0].id, kept[0].text.as_str()), (MAX_EVENTS, 1_010, "10"));
+        assert_eq!((kept.len(), kept[0].text.as_str()), (MAX_EVENTS, "10"));
+        assert!(kept[0].id >= 1_010, "the IDs start at the time of the first event");
         assert_eq!(events.after(kept[MAX_EVENTS - 1].id - 1).len(), 1);
     }
 
