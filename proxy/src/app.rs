@@ -4,6 +4,7 @@ mod admin_port;
 mod bind;
 mod capacity;
 mod components;
+mod file_check;
 mod haproxy;
 mod housekeeping;
 mod main_loop;
@@ -29,6 +30,7 @@ use proxy_base::{
 use proxy_config::{Advertise, Config, Extensions};
 use proxy_http::workers;
 
+pub(crate) use self::notify::{FAILURE_PREFIX, failed as notify_failure};
 use self::{
     bind::{Base, Bound},
     main_loop::{MainLoop, StopReason},
@@ -62,7 +64,14 @@ pub(crate) fn run(start: Start, extensions: Extensions) -> bool {
         }
     };
 
-    run_until_stopped(start, extensions, log).inspect_err(|error| tracing::error!("{error:#}")).is_ok()
+    let is_upgrade = start.upgrade;
+    let Err(error) = run_until_stopped(start, extensions, log) else { return true };
+
+    tracing::error!("{error:#}");
+    if !is_upgrade {
+        notify::failed(&format!("{error:#}"));
+    }
+    false
 }
 
 fn run_until_stopped(start: Start, extensions: Extensions, log: LogHandle) -> anyhow::Result<()> {
@@ -120,6 +129,9 @@ async fn serve(mut start: Start, extensions: Extensions, log: LogHandle) -> anyh
         reloads,
         ..
     } = parts;
+
+    let (file, state) = (path.clone(), admin.state.clone());
+    tokio::spawn(TASKS.restarting("configuration check", move || file_check::run(file.clone(), state.clone())));
 
     let socket_path = config.upgrade.as_ref().map(|upgrade| upgrade.socket.clone());
     let room_key = base.room_key();

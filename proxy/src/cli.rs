@@ -206,6 +206,9 @@ fn execute(
         Ok(checked) => checked,
         Err(errors) => {
             let _ = report_errors(&errors, err);
+            if matches!(task, Task::Run { upgrade: false, .. }) {
+                app::notify_failure(&errors.to_string());
+            }
             if file == Path::new(DEFAULT_CONFIG) && !file.exists() {
                 let _ = writeln!(
                     err,
@@ -226,6 +229,9 @@ fn execute(
     let stored = if matches!(task, Task::Upgrade { .. }) { None } else { config.snapshot.as_ref() };
     if let Some(Err(error)) = stored.map(|stored| snapshot::check_readable(&stored.path)) {
         let _ = writeln!(err, "{}: {error}", file.display());
+        if matches!(task, Task::Run { upgrade: false, .. }) {
+            app::notify_failure(&error.to_string());
+        }
         return ExitCode::from(EXIT_USAGE);
     }
 

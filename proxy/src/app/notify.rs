@@ -13,6 +13,14 @@ use std::{
 /// service, and only the one that accepts connections may request a restart.
 static MAY_REQUEST_RESTART: AtomicBool = AtomicBool::new(false);
 
+/// Marks the status text of a process that has failed.
+pub(crate) const FAILURE_PREFIX: &str = "failed: ";
+
+/// Leaves the first line of an error in the service's status, which any user can read, unlike its log.
+pub(crate) fn failed(error: &str) {
+    notify(&format!("STATUS={FAILURE_PREFIX}{}", error.lines().next().unwrap_or_default()));
+}
+
 /// Reports that the service is ready and that this is its main process, regardless of which process started it.
 pub(super) fn ready(status: &str) {
     notify(&format!("READY=1\nSTATUS={status}\nMAINPID={}", std::process::id()));

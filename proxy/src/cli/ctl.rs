@@ -7,6 +7,7 @@ mod client;
 mod commands;
 mod connection;
 mod drain;
+mod service;
 mod show;
 mod status;
 #[cfg(test)]
@@ -52,8 +53,10 @@ fn with_client<W: Write>(
     err: &mut W,
     command: impl AsyncFnOnce(&Client, &mut W) -> Result<(), CtlError>,
 ) -> ExitCode {
+    let mut file = None;
     let result = target.and_then(|target| {
         let problem = target.problem.clone();
+        file = target.file.clone();
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
         let result = runtime.block_on(async { command(&Client::new(target)?, err).await });
 
@@ -75,6 +78,12 @@ fn with_client<W: Write>(
             if !matches!(error, CtlError::Findings(_)) {
                 let _ = writeln!(err, "{error}");
             }
+            if let (CtlError::Unreachable { .. }, Some(file)) = (&error, file)
+                && let Some(explanation) = service::explain(&file)
+            {
+                let _ = writeln!(err, "{explanation}");
+            }
+
             ExitCode::from(match error {
                 CtlError::Refused { status: 401 | 403, .. } | CtlError::Token(_) => EXIT_NOPERM,
                 CtlError::Refused { .. } | CtlError::NotConfirmed => EXIT_REFUSED,

@@ -97,6 +97,8 @@ pub struct AdminState {
     config_file: Option<Arc<Path>>,
     /// Set while the most recent reload was refused.
     refused_reload: Arc<ArcSwapOption<ReloadNotice>>,
+    /// Set while the proxy would not start with its configuration file.
+    file_error: Arc<ArcSwapOption<String>>,
     certificates: Arc<dyn Fn() -> Vec<CertificateRow> + Send + Sync>,
     /// `admin.room_names`
     room_names: Arc<AtomicBool>,
@@ -140,6 +142,7 @@ impl From<AdminParts> for AdminState {
             reloads: None,
             config_file: None,
             refused_reload: Arc::default(),
+            file_error: Arc::default(),
             certificates: Arc::new(Vec::new),
             room_names: Arc::default(),
             evacuations: Arc::default(),
@@ -200,6 +203,12 @@ impl AdminState {
         let notice =
             refused.map(|refused| ReloadNotice { at_ms: self.routing.clock.now().0, refused: refused.clone() });
         self.refused_reload.store(notice.map(Arc::new));
+    }
+
+    /// Sets or clears the error with which the configuration file would keep the proxy from starting.
+    #[doc(hidden)]
+    pub fn set_file_error(&self, error: Option<String>) {
+        self.file_error.store(error.map(Arc::new));
     }
 
     /// Writes the overrides to disk, so that a change survives a crash that directly follows the response.

@@ -1,6 +1,6 @@
 //! HTTP client for the admin port.
 
-use std::{io, time::Duration};
+use std::{io, path::PathBuf, time::Duration};
 
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use reqwest::{Method, StatusCode};
@@ -122,4 +122,6 @@ pub(super) struct Target {
     /// Reason why the configuration file or its token could not be used. It is shown only if a request fails, because
     /// many commands work without either.
     pub(super) problem: Option<String>,
+    /// The configuration file of the proxy, unless the address was given.
+    pub(super) file: Option<PathBuf>,
 }

@@ -89,11 +89,12 @@ impl Connection {
             }),
         };
 
+        let file = address.is_none().then(|| self.config.as_deref().unwrap_or(default_file).to_owned());
         let address = match address {
             Some(address) => normalize(&address),
             None => admin.map_or(default_address, |admin| reachable(admin.address)).to_string(),
         };
-        Ok(Target { address, token, problem })
+        Ok(Target { address, token, problem, file })
     }
 }
 

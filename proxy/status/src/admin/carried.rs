@@ -47,6 +47,7 @@ impl Carry for AdminState {
             reloads: _,
             config_file: _,
             refused_reload: _,
+            file_error: _,
             certificates: _,
             room_names: _,
             expects_shards: _,

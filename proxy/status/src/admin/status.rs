@@ -110,6 +110,7 @@ impl Monitor {
             not_ready: state.readiness.check().err(),
             is_table_full: state.routing.router.len() >= max_rooms,
             refused_reload: refused.as_ref().map(|it| (it.refused.error.clone(), it.refused.advice.clone())),
+            file_error: state.file_error.load().as_deref().cloned(),
             certificates: (state.certificates)(),
             relays: metrics.relays.statuses(),
             discovery: metrics.discovery_problems.lock().clone(),

@@ -120,6 +120,8 @@ pub(crate) struct ProcessFacts {
     pub(crate) is_table_full: bool,
     /// The error of a refused reload, and the advice.
     pub(crate) refused_reload: Option<(String, String)>,
+    /// The error with which the configuration file would keep the proxy from starting.
+    pub(crate) file_error: Option<String>,
     pub(crate) certificates: Vec<CertificateRow>,
     pub(crate) relays: Vec<RelayStatus>,
     /// The latest error of each failing discovery source.

@@ -47,6 +47,13 @@ pub(super) fn check(facts: &Facts<'_>, found: &mut Vec<Finding>) {
         let cause = format!("the last reload was refused: {}", error.lines().next().unwrap_or_default());
         found.push(Warning.finding("reload", cause, advice));
     }
+    if let Some(error) = &process.file_error
+        && !process.refused_reload.as_ref().is_some_and(|(refusal, _)| refusal.starts_with(error))
+    {
+        let cause = format!("the proxy would not start with its configuration: {error}");
+        let cure = "Correct it before the next restart or reboot. 'sudo roompin-proxy check' lists all errors.";
+        found.push(Warning.finding("configuration", cause, cure));
+    }
 
     if process.snapshot_failures > 0 {
         let cure = "Check the permissions and the free space of snapshot.path. The log has the error.";

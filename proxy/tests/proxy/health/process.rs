@@ -103,6 +103,19 @@ async fn reload_prints_warnings_and_pin_accepts_a_short_key() {
 }
 
 #[tokio::test]
+async fn file_that_would_prevent_a_start_is_reported_without_a_reload() {
+    let stubs = [stub("a").await];
+    let proxy = TestProxy::start(&fixed(&stubs)).await;
+
+    proxy.write(&(fixed(&stubs) + "probes: {agnet: on}\n"));
+    until_status(&proxy, 1, "would not start with its configuration").await;
+    until_status(&proxy, 1, "agnet").await;
+
+    proxy.write(&fixed(&stubs));
+    until_status(&proxy, 0, "No problem found").await;
+}
+
+#[tokio::test]
 async fn site_that_a_route_has_closed_is_not_healthy() {
     let (proxy, _stub) = TestProxy::with_stub("routes: [{path: /a, respond: 404}, {respond: 503}]\n").await;
     until_status(&proxy, 1, "routes[1] responds to every request").await;
