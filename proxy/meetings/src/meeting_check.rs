@@ -94,7 +94,7 @@ impl MeetingCheck {
     /// because it determines whether new shards start as unverified.
     pub fn configure(&self, config: &Config, extensions: &Extensions, routing: &Routing) {
         self.settings.store(extensions.jitsi.clone().map(Arc::new));
-        self.verification.store(config.shards.tls.as_ref().and_then(Verification::new).map(Arc::new));
+        self.verification.store(Verification::new(config).map(Arc::new));
         routing.router.set_initial_fitness(self.initial_fitness());
 
         *self.requested.lock() = Some(Instant::now());

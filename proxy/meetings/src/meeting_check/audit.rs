@@ -3,6 +3,7 @@
 
 mod certificates;
 mod one_prosody;
+mod resumption;
 
 use std::{
     net::SocketAddr,
@@ -16,8 +17,8 @@ use proxy_config::certificate::Validity;
 use tokio::{sync::Semaphore, task::JoinSet};
 
 use self::certificates::MAX_SERVERS;
-pub(super) use self::certificates::Verification;
 pub use self::certificates::{TurnCheck, TurnResult};
+pub(super) use self::{certificates::Verification, resumption::OpenLogin};
 use super::client::Target;
 use crate::shard_module::Health;
 
@@ -31,10 +32,11 @@ static AUDITS: Semaphore = Semaphore::const_new(16);
 #[derive(Debug, Default)]
 pub struct Audit {
     pub turn: Vec<TurnCheck>,
-    /// The shard's certificate that expires first, if the proxy would then refuse it.
+    /// The shard's certificate that expires first, if the proxy or browsers would then refuse it.
     pub certificate: Option<Validity>,
     /// Two of the shard's addresses that lead to different Prosodys.
     pub split: Option<[SocketAddr; 2]>,
+    pub refuses_resumption: bool,
 }
 
 /// What an audit is about. Any change starts a new one.
@@ -42,6 +44,7 @@ pub struct Audit {
 pub(super) struct Scope {
     pub(super) addresses: Arc<[SocketAddr]>,
     pub(super) xmpp_domain: String,
+    pub(super) open_login: Option<OpenLogin>,
     pub(super) turn_servers: Vec<(String, u16)>,
     pub(super) verification: Option<Arc<Verification>>,
     /// The time at which an operator last requested new results.
@@ -59,10 +62,12 @@ impl Audit {
 
         let turn = join_all(scope.turn_servers.iter().map(|(host, port)| certificates::of_turn(target, host, *port)));
         let certificate = async { certificates::of_shard(target, scope.verification.as_ref()?).await };
-        let (turn, certificate, split) =
-            tokio::join!(turn, certificate, one_prosody::check(target, &scope.xmpp_domain));
+        let resumes = async { resumption::test(target, scope.open_login.as_ref()?).await };
+        let (turn, certificate, split, resumes) =
+            tokio::join!(turn, certificate, one_prosody::check(target, &scope.xmpp_domain), resumes);
 
-        Self { turn: turn.into_iter().flatten().collect(), certificate, split }
+        let refuses_resumption = resumes == Some(false);
+        Self { turn: turn.into_iter().flatten().collect(), certificate, split, refuses_resumption }
     }
 
     fn interval(&self) -> Duration {
@@ -70,7 +75,8 @@ impl Audit {
         let is_turn_valid =
             self.turn.iter().all(|it| matches!(it.result, TurnResult::Valid(validity) if is_lasting(validity)));
 
-        if is_turn_valid && self.certificate.is_none_or(is_lasting) && self.split.is_none() {
+        if is_turn_valid && self.certificate.is_none_or(is_lasting) && self.split.is_none() && !self.refuses_resumption
+        {
             INTERVAL
         } else {
             RETRY_INTERVAL

@@ -156,6 +156,7 @@ impl Checker {
             let scope = Scope {
                 addresses: Arc::clone(&shard.addresses),
                 xmpp_domain: inspector.seen.site.xmpp_domain(&jitsi).into(),
+                open_login: inspector.open_login(&jitsi),
                 turn_servers: report.and_then(|it| it.health.as_ref().map(audit::turn_servers)).unwrap_or_default(),
                 verification: self.state.verification.load_full(),
                 requested,

@@ -34,6 +34,7 @@ const PROMPT_RESPONSE: Duration = Duration::from_millis(500);
 const PING: &str = "<ping xmlns='urn:xmpp:ping'/>";
 const DELETE_BOOKMARKS: &str =
     "<pubsub xmlns='http://jabber.org/protocol/pubsub#owner'><delete node='storage:bookmarks'/></pubsub>";
+const STREAM_MANAGEMENT: &str = "urn:xmpp:sm:3";
 const FRAMING: &str = "urn:ietf:params:xml:ns:xmpp-framing";
 
 /// The shard to connect to.
@@ -171,6 +172,7 @@ pub(super) struct Xmpp {
     socket: WebSocketStream<ShardStream>,
     domain: String,
     pub(super) offers_anonymous: bool,
+    offers_stream_management: bool,
     pub(super) is_logged_in: bool,
     requests: u64,
     pub(super) timeout: Duration,
@@ -205,6 +207,7 @@ impl Xmpp {
             socket,
             domain: domain.into(),
             offers_anonymous: false,
+            offers_stream_management: false,
             is_logged_in: false,
             requests: 0,
             timeout: target.timeout,
@@ -227,23 +230,52 @@ impl Xmpp {
 
     /// Tries to log in with SASL `ANONYMOUS`, which needs no password. Returns whether the shard accepted the login.
     pub(super) async fn log_in(&mut self) -> Result<bool, Failure> {
-        if !self.offers_anonymous {
-            return Ok(false);
-        }
+        let Some(features) = self.authenticate().await? else { return Ok(false) };
+        self.offers_stream_management = features.has("sm");
 
-        let auth = "<auth xmlns='urn:ietf:params:xml:ns:xmpp-sasl' mechanism='ANONYMOUS'/>".into();
-        let response = self.exchange(auth, |it| it.has("success") || it.has("failure")).await?.ok_or_else(silence)?;
-        if response.has("success") {
-            self.start_stream().await?;
-            let bound = self.request("type='set'", "<bind xmlns='urn:ietf:params:xml:ns:xmpp-bind'/>").await?;
-            self.is_logged_in = !bound.ok_or_else(silence)?.has("error");
-        }
+        let bound = self.request("type='set'", "<bind xmlns='urn:ietf:params:xml:ns:xmpp-bind'/>").await?;
+        self.is_logged_in = !bound.ok_or_else(silence)?.has("error");
 
         // Debian's Prosody creates a file for each new user's bookmarks, and Jitsi's anonymous users never return.
         if self.is_logged_in {
             self.request("type='set'", DELETE_BOOKMARKS).await?.ok_or_else(silence)?;
         }
         Ok(self.is_logged_in)
+    }
+
+    /// Returns the features of the authenticated stream, or `None` if the shard refuses a client without credentials.
+    pub(super) async fn authenticate(&mut self) -> Result<Option<Stanza>, Failure> {
+        if !self.offers_anonymous {
+            return Ok(None);
+        }
+
+        let auth = "<auth xmlns='urn:ietf:params:xml:ns:xmpp-sasl' mechanism='ANONYMOUS'/>".into();
+        let response = self.exchange(auth, |it| it.has("success") || it.has("failure")).await?.ok_or_else(silence)?;
+        if response.has("success") { self.start_stream().await.map(Some) } else { Ok(None) }
+    }
+
+    /// Returns the ID with which another connection can resume this session (XEP-0198), if the shard offers that.
+    pub(super) async fn enable_resumption(&mut self) -> Result<Option<String>, Failure> {
+        if !self.offers_stream_management {
+            return Ok(None);
+        }
+
+        let enable = format!("<enable xmlns='{STREAM_MANAGEMENT}' resume='true'/>");
+        let response = self.exchange(enable, |it| it.has("enabled") || it.has("failed")).await?.ok_or_else(silence)?;
+
+        // The ID goes into a URL and into XML.
+        match response.id {
+            Some(id) if !id.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"-_".contains(&byte)) => {
+                Err(Failure::Inconclusive)
+            }
+            id => Ok(id),
+        }
+    }
+
+    pub(super) async fn resume(&mut self, id: &str) -> Result<bool, Failure> {
+        let resume = format!("<resume xmlns='{STREAM_MANAGEMENT}' h='0' previd='{id}'/>");
+        let response = self.exchange(resume, |it| it.has("resumed") || it.has("failed")).await?.ok_or_else(silence)?;
+        Ok(response.has("resumed"))
     }
 
     /// Sends an XMPP ping to `to`. Returns the response, which may be an error stanza, or `None` after the timeout.

@@ -85,7 +85,8 @@ impl Fault {
             }
             Self::Jicofo => {
                 "Start or restart Jicofo. If it runs, check its log, its XMPP password and address, that Prosody can \
-                 read its TLS key, and that the focus component is in Jicofo's roster (prosodyctl mod_roster_command)."
+                 read its TLS key, that Jicofo trusts Prosody's certificate, and that the focus component is in \
+                 Jicofo's roster (prosodyctl mod_roster_command)."
             }
             Self::JicofoHttp => {
                 "Start or restart Jicofo. If you have disabled its HTTP port, restart or upgrade the proxy."

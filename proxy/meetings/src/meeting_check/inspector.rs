@@ -11,13 +11,14 @@ use std::{
 use futures_util::FutureExt;
 use http::Method;
 use memchr::memmem;
-use proxy_config::{Login, defaults::BOSH_PATH};
+use proxy_config::{Jitsi, Login, defaults::BOSH_PATH};
 use proxy_routing::shards::http::FEED_HEADER;
 use router_core::{registry::MAX_SILENCE, shard::ShardName};
 use tokio::sync::Semaphore;
 
 use super::{
     application::{self, Watcher},
+    audit::OpenLogin,
     client::{Failure, MAX_FILE_BYTES, TIMEOUT, Target, Web, Xmpp},
     fault::Fault,
     observation::{Access, Observation},
@@ -165,6 +166,10 @@ impl Inspector {
 
     fn has_timed_out_lately(&self) -> bool {
         self.timed_out.is_some_and(|time| time.elapsed() < TIMEOUT_TTL)
+    }
+
+    pub(super) fn open_login(&self, jitsi: &Jitsi) -> Option<OpenLogin> {
+        Some(OpenLogin { path: self.seen.site.websocket_path(jitsi), domain: self.open_domain.clone()? })
     }
 
     /// Updates the observation with what the shard's web application can do.

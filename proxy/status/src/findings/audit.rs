@@ -22,8 +22,8 @@ pub(super) fn check(audit: &Audit, now_ms: i64, found: &mut Vec<Finding>) {
     found.extend(audit.turn.iter().filter_map(|turn| check_turn(turn, now_ms)));
 
     if let Some(expiry) = audit.certificate.and_then(|validity| near_expiry(validity, now_ms)) {
-        let cure = "The proxy cannot use a shard with an expired certificate. Renew it, or add the certificate itself \
-                    to shards.tls.ca. See docs/reference/configuration/shards.md#tls-to-shards.";
+        let cure = "Renew it, and reload nginx. If only the proxy connects there, you can instead add the certificate \
+                    itself to shards.tls.ca. See docs/reference/configuration/shards.md#tls-to-shards.";
         found.push(Warning.finding("certificate", format!("its certificate {expiry}"), cure));
     }
 

@@ -54,7 +54,7 @@ impl Gap {
             Self::Bypass => "a way through this proxy for all clients",
             Self::Module => "a connected shard module",
             Self::WebSocket => "websocket in config.js",
-            Self::Resumption => "Prosody's module smacks",
+            Self::Resumption => "a Prosody that resumes sessions",
             Self::OldApplication => "a newer Jitsi Meet",
             Self::UnknownApplication => "a web application that is known to rejoin",
             Self::UnknownDomain => "a readable hosts.muc in config.js",
@@ -84,9 +84,9 @@ impl Gap {
             | Self::WebSocket
             | Self::BridgeName => None,
             Self::Resumption => warning(
-                "Prosody offers no stream management, so participants reload after any lost connection",
+                "Prosody does not resume sessions, so participants reload after any lost connection",
                 "Run 'roompin-shard setup --restart' there. Without that package, add smacks to modules_enabled of the \
-                 main and the guest domain, and restart Prosody.",
+                 main and the guest domain, replace the login anonymous with jitsi-anonymous, and restart Prosody.",
             ),
             Self::OldApplication => warning(
                 "its web application is too old to rejoin a moved room",
@@ -138,9 +138,10 @@ pub(super) fn of_shard(settings: &Settings, facts: &ShardFacts<'_>) -> Vec<Gap> 
     let is_unrecognised = seen.has_served_site && seen.application == Application::Unknown;
     let has_name = site.get("deploymentInfo.shard").is_some() || facts.health().is_some_and(|it| it.has("shard_name"));
 
+    // The check has no credentials, so only the module can tell about a domain that needs them.
     let lacks_smacks = |domain: &str| facts.health().is_some_and(|it| it.has(&format!("no_smacks {domain}")));
     let main_domain = settings.jitsi.as_ref().map(|jitsi| site.xmpp_domain(jitsi));
-    let cannot_resume = main_domain.into_iter().chain(site.get("hosts.anonymousdomain")).any(lacks_smacks);
+    let cannot_resume = facts.audit.refuses_resumption || main_domain.is_some_and(lacks_smacks);
 
     let conditions = [
         (Gap::WebSocket, site.is_unset("websocket")),

@@ -93,6 +93,10 @@ async fn expiry_of_a_shards_certificate_is_announced_only_if_it_would_matter() {
         until_status(&proxy, 0, "No problem found").await;
         assert!(!has_metric().await);
     }
+
+    // The shard's nginx is also in front of the proxy.
+    assert!(proxy.reload(&(with("verify: false") + "front: {trusted_proxies: [127.0.0.1]}\n")).await);
+    until_status(&proxy, 1, "a: its certificate expires in 5 days").await;
 }
 
 #[tokio::test]

@@ -9,7 +9,7 @@ use crate::support::{
 };
 
 /// The settings of the main domain.
-pub(super) const OPEN: &str = "authentication = 'anonymous'";
+pub(super) const OPEN: &str = "authentication = 'jitsi-anonymous'";
 pub(super) const TOKEN: &str = "authentication = 'token'; app_secret = 'right'";
 pub(super) const OPTIONAL_TOKEN: &str = "authentication = 'token'; app_secret = 'right'; allow_empty_token = true";
 pub(super) const PASSWORD: &str = "authentication = 'internal_hashed'";

@@ -83,10 +83,9 @@ async fn status_names_what_a_meeting_lacks_to_survive() {
 
 #[tokio::test]
 #[ignore = "needs Prosody and nginx: make test-all"]
-async fn site_with_one_shard_survives_restarts_only_with_stream_management() {
-    let check = async |(modules, code, text): (&str, _, _)| {
-        let shard =
-            Shard::edited("a", WITH_GUESTS, SITE, |it| format!("{it}\nmodules_disabled = {{ {modules} }}")).await;
+async fn site_with_one_shard_survives_restarts_only_if_sessions_can_be_resumed() {
+    let check = async |login, old, new, code, text| {
+        let shard = Shard::edited("a", login, SITE, |it| it.replace(old, new)).await;
         shard.install_application(RECENT_APPLICATION);
 
         let key = shard.prosody.key_file();
@@ -95,9 +94,12 @@ async fn site_with_one_shard_survives_restarts_only_with_stream_management() {
         until_status(&TestProxy::for_shards(&[("a", shard.address())], &sections).await, code, text).await;
     };
 
+    let missing = "meetings can start; a Prosody that resumes sessions on a.";
     tokio::join!(
-        check(("'s2s'", 0, "A meeting would survive a restart of Prosody or Jicofo, but would not survive the loss")),
-        check(("'s2s', 'smacks'", 1, "meetings can start; Prosody's module smacks on a.")),
+        check(WITH_GUESTS, "", "", 0, "A meeting would survive a restart of Prosody or Jicofo, but would not survive"),
+        check(WITH_GUESTS, "jitsi-anonymous", "anonymous", 1, missing),
+        check(OPEN, "\"smacks\",", "", 1, missing),
+        check(TOKEN, "\"smacks\",", "", 1, missing),
     );
 }
 

@@ -1,6 +1,6 @@
 -- Stands in for Jitsi's token authentication, with HS256.
 local jwt = require "util.jwt";
-local new = require "util.sasl".new;
+local new_handler = module:require "resumable_login";
 
 local provider = {};
 function provider.get_sasl_handler(session)
@@ -13,7 +13,7 @@ function provider.get_sasl_handler(session)
     session.jitsi_meet_context_user = context.user;
     session.jitsi_meet_context_room = context.room;
 
-    local handler = new(module.host, { anonymous = function() return true; end });
+    local handler = new_handler(session);
     if not is_valid and (token or not module:get_option("allow_empty_token")) then
         handler.process = function() return "failure", "not-allowed", has_expired and "expired" or nil; end;
     end

@@ -8,7 +8,7 @@ use std::{
 
 use futures_util::future::join_all;
 use proxy_config::{
-    ShardTls,
+    Config, ShardTls,
     certificate::{self, Validity},
     shard_tls::ClientTls,
 };
@@ -34,19 +34,27 @@ static SYSTEM_VERIFIER: LazyLock<Option<Arc<WebPkiServerVerifier>>> = LazyLock::
     WebPkiServerVerifier::builder_with_provider(roots.into(), certificate::provider().into()).build().ok()
 });
 
-/// How the proxy verifies the shards' certificates.
+/// How the shards' certificates are verified, by the proxy or by browsers.
 #[derive(PartialEq, Eq)]
 pub(in crate::meeting_check) struct Verification {
     name: Option<ServerName<'static>>,
     /// The certificates that are accepted even after their expiry.
     pinned: Vec<CertificateDer<'static>>,
+    /// Whether only a shard on this machine matters. Its nginx is also in front of the proxy, so browsers see its
+    /// certificate.
+    is_only_local: bool,
 }
 
 impl Verification {
-    pub(in crate::meeting_check) fn new(tls: &ShardTls) -> Option<Self> {
-        tls.verify.then(|| Self {
+    pub(in crate::meeting_check) fn new(config: &Config) -> Option<Self> {
+        let tls = config.shards.tls.as_ref()?;
+        let fronts = &config.front.trusted_proxies;
+        let has_local_front = !fronts.is_empty() && fronts.iter().all(|it| it.addr().is_loopback());
+
+        (tls.verify || has_local_front && config.tls.is_none()).then(|| Self {
             name: tls.sni.clone().or(tls.name.clone()).and_then(|name| name.try_into().ok()),
             pinned: tls.ca.as_deref().and_then(|path| certificate::read_chain(path).ok()).unwrap_or_default(),
+            is_only_local: !tls.verify,
         })
     }
 }
@@ -76,7 +84,8 @@ pub(super) async fn of_shard(target: Target<'_>, verification: &Verification) ->
         read_chain(&connector, address, verification.name.clone().unwrap_or_else(|| address.ip().into()))
     };
 
-    let chains = join_all(target.addresses.iter().map(read)).await;
+    let addresses = target.addresses.iter().filter(|it| !verification.is_only_local || it.ip().is_loopback());
+    let chains = join_all(addresses.map(read)).await;
     let leaves = chains.iter().flatten().filter_map(|chain| chain.first());
     leaves.filter(|leaf| !verification.pinned.contains(leaf)).filter_map(Validity::of).min_by_key(|it| it.not_after)
 }
