@@ -206,6 +206,8 @@ released-upgrade: package-tools test-build ## Test in-place upgrades from each r
 	ROOMPIN_RELEASED=$$PWD/target/release-$$commit/debug/roompin-proxy \
 	$(TEST) --test proxy -- --ignored upgrade::released || exit; done
 	.ci/test-package target/release-$(FIRST_RELEASE)/debug/roompin-proxy
+	target/release-31eb02d/tree/.ci/package-shard
+	$(TEST) --test proxy -- --ignored debian::guide::two_machines::released_
 
 # `testkit` is left out: it is only a dev-dependency of this workspace's tests. `page` has a compile test instead.
 released-api: released-paths ## Check that the crates keep the public API of the last release

@@ -101,9 +101,7 @@ fn initialise(options: &Init, out: &mut impl Write, err: &mut impl Write) -> Res
 
     files.add_keys(&template::keys(options))?;
 
-    // nginx's certificates are not copied yet, so `roompin-shard setup` validates the rest of such a file.
-    let validated = if options.shares_machine() { &template::for_inquiry(options) } else { &text };
-    let checked = Checked::parse(validated, &path)?;
+    let checked = Checked::parse(&text, &path)?;
     if plan.host == Host::Systemd {
         service_access::check(&checked, options)?;
     }

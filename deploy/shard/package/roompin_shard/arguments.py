@@ -16,7 +16,7 @@ Prepares this Jitsi Meet as a shard, and installs the key of the shard module.
 If any step fails, nothing is changed. A later run remembers the options.
 
 After `roompin-proxy init DOMAIN` on this machine, it needs only --restart. It
-then also gives nginx's ports to the proxy, and starts that.
+then also starts the proxy, and makes Jitsi's site pass its requests to it.
 
 steps that --skip accepts:
   link            repair a file in Prosody's conf.d that is a copy, not a link
@@ -82,7 +82,7 @@ def create_parser() -> argparse.ArgumentParser:
     )
     join.add_argument("file", help="the file that `invite` has written, or - for standard input")
 
-    subparsers.add_parser("copy-certificates", help="give nginx's certificates to this machine's proxy")
+    subparsers.add_parser("copy-certificates")
     subparsers.add_parser("list-scripts", help="print the path of each config.js")
 
     undo = subparsers.add_parser(

@@ -9,7 +9,7 @@ import signal
 import sys
 from dataclasses import replace
 
-from . import commands, files, options, proxy_config, report, state
+from . import commands, files, old_layout, options, proxy_config, report, state
 from .arguments import create_parser
 from .options import LocalProxy, Options
 from .pairing import commands as pairing
@@ -60,7 +60,7 @@ def _run(arguments: argparse.Namespace) -> None:
 
     # These take no lock. A reload of nginx runs the first, also during `setup`.
     if arguments.command == "copy-certificates":
-        commands.copy_certificates(state.load())
+        old_layout.copy_certificates(Shard(state.load().options))
         return
     if arguments.command == "list-scripts":
         sys.stdout.writelines(f"{path}\n" for path in Shard(Options()).config_scripts)

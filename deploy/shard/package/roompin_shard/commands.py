@@ -6,23 +6,20 @@ from contextlib import nullcontext, suppress
 from dataclasses import dataclass, field
 from pathlib import Path
 
-from . import files, network, report, services
+from . import files, old_layout, report, services
 from .files import Change
 from .problem import Problem, Refusal
-from .proxy_config import CERTIFICATES
-from .shard import OWN_NGINX_FILE, Shard
+from .shard import Shard
 from .state import STATE_FILE, State
 from .steps import (
     access_rules,
     bridge,
-    certificate,
     client_address,
     connections,
+    front,
     jigasi,
     link,
     module,
-    peer,
-    ports,
     rejoin,
     renewal,
     turn,
@@ -102,7 +99,7 @@ def plan(shard: Shard, state: State, keys: list[str] | None, mode: Mode) -> None
         "renewal": renewal.plan,
     }
     if shard.options.local:
-        steps |= {"ports": ports.plan, "certificate": certificate.plan, "peer": peer.plan}
+        steps["front"] = front.plan
 
     # Without a domain, no step can run.
     _ = shard.domain
@@ -121,8 +118,14 @@ def plan(shard: Shard, state: State, keys: list[str] | None, mode: Mode) -> None
 
     if shard.options.skipped:
         shard.notes.append(f"These steps are left to you, because of --skip: {', '.join(shard.options.skipped)}.")
+    _replace_earlier_run(shard, state)
+
+
+def _replace_earlier_run(shard: Shard, state: State) -> None:
     shard.workspace.revert(state.edited_paths)
-    shard.workspace.put(shard.etc / OWN_NGINX_FILE, shard.own_nginx_file(), services.NGINX)
+    old_layout.remove_certificates(shard)
+    for path, file in shard.generated_files().items():
+        shard.workspace.put(path, file, services.NGINX)
 
 
 def _commit_setup(changes: list[Change], state: State, key: Path, activate: Callable[[], None]) -> None:
@@ -148,30 +151,16 @@ def _commit_setup(changes: list[Change], state: State, key: Path, activate: Call
     commit([stored, *changes] if stored.before != stored.after else changes, validate)
 
 
-def copy_certificates(state: State) -> None:
-    if not state.options.local:
-        return
-
-    shard = Shard(state.options)
-    certificate.plan(shard)
-    for change in shard.workspace.changes():
-        if change.path.parent == shard.etc / CERTIFICATES:
-            files.write(change.path, change.after)
-            print(report.summary(change))
-
-
 def undo(state: State, mode: Mode) -> None:
     chosen = state.options
-    if chosen.peer and len(network.resolve(chosen.domain)) > 1:
+    if chosen.peer:
         raise Problem(
-            f"{chosen.domain} still has several addresses, so each room would exist on both machines. Remove one DNS "
-            f"record, and wait until it has expired."
+            f"Each room could then exist both here and on {chosen.peer}. Remove one machine's DNS record, wait until "
+            f"it has expired, and run `sudo roompin-shard setup --alone` here."
         )
 
     shard = Shard(chosen)
-    shard.workspace.revert(state.edited_paths)
-    shard.workspace.put(shard.etc / OWN_NGINX_FILE, None, services.NGINX)
-    certificate.remove_copies(shard)
+    _replace_earlier_run(shard, state)
     if state.key and (note := module.undo_key(shard.workspace, state.key)):
         shard.notes.append(note)
     changes = shard.workspace.changes()
@@ -198,7 +187,7 @@ def _commit_undo(changes: list[Change], switch: Switch | None) -> None:
         if was_valid and (error := services.validation_error(with_nginx=with_nginx)):
             raise Problem(f"The configuration does not work without the changes of `setup`. {error}")
         if switch:
-            switch.to_nginx()
+            switch.to_plain_jitsi()
 
     commit([*changes, Change(STATE_FILE, files.read(STATE_FILE), None)], validate)
 

@@ -41,14 +41,6 @@ def own_address_towards(peer: str) -> str:
         return str(probe.getsockname()[0])
 
 
-def resolve(host: str) -> set[str]:
-    """Returns the IPv4 addresses of a name, or none if the lookup fails."""
-    try:
-        return set(socket.gethostbyname_ex(host)[2])
-    except OSError:
-        return set()
-
-
 def public(texts: list[str]) -> list[str]:
     """Returns those texts that are public IPv4 addresses."""
     addresses = set()

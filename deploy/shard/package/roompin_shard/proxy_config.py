@@ -6,46 +6,50 @@ validates the result.
 
 import re
 from pathlib import Path
+from typing import NamedTuple
 
-from . import files, marks, services
+from . import files, marks, old_layout, services
 from .problem import Problem
 from .shard import Shard
 
 FILE = "roompin/roompin.yaml"
-# The directory from which the proxy loads its copies of nginx's certificates.
-CERTIFICATES = "roompin/nginx-certificates"
 MESH_PORT = "7946"
 
+_LISTEN = r"""^listen: ["']?127\.0\.0\.1:(?P<port>\d+)"""
 _OWN_SHARD = r'^    - \{ name: (?P<name>[\w.-]+), address: "127\.0\.0\.1:(?P<port>\d+)".*\n'
-_HTTP_ROUTE = r'^  - \{ listen: ":80", to: "127\.0\.0\.1:(?P<port>\d+)".*\n'
 _SHARD_TLS = r"^  tls: \{ verify: false,.*\}"
 
 
+class Ports(NamedTuple):
+    # nginx serves the proxies here.
+    shard: int
+    # nginx takes the other machine's requests here, while that machine's proxy is down.
+    peer: int
+    # nginx passes its own requests on here, while this machine's proxy is down.
+    fallback: int
+    proxy: int
+
+
 def is_local(etc: Path) -> bool:
-    return f"directory: {Path(CERTIFICATES).name}" in files.read_text(etc / FILE)
+    return any(mark in files.read_text(etc / FILE) for mark in ("\n# roompin-shard ", "directory: nginx-certificates"))
 
 
 class ProxyConfig:
     def __init__(self, shard: Shard) -> None:
         self._source = shard.workspace.open(shard.etc / FILE, services.PROXY)
+        old_layout.convert(self._source)
         self._shard = self._find(_OWN_SHARD, '- { name: shard-1, address: "127.0.0.1:8443" }')
-        self._route = self._find(_HTTP_ROUTE, '- { listen: ":80", to: "127.0.0.1:8480" }')
-
         self.shard_name: str = self._shard["name"]
-        # The ports that nginx gets instead of 443 and 80, and the one at which it relays ACME challenges.
-        self.https_port: str = self._shard["port"]
-        self.http_port: str = self._route["port"]
-        self.relay_port = str(int(self.http_port) + 1)
+
+        proxy = int(self._find(_LISTEN, 'listen: "127.0.0.1:8482"')["port"])
+        self.ports = Ports(int(self._shard["port"]), proxy - 2, proxy - 1, proxy)
 
     def with_shard_name(self, name: str) -> str:
         """Returns the text for another machine."""
         return marks.apply(self._source.text, [marks.Edit(*self._shard.span("name"), name)])
 
-    def add_route(self, fields: str) -> None:
-        self._add(self._route.start(), f"  - {{ {fields} }}")
-
     def add_peer(self, name: str, address: str) -> None:
-        self._add(self._shard.end(), f'    - {{ name: {name}, address: "{address}:{self.https_port}" }}')
+        self._add(self._shard.end(), f'    - {{ name: {name}, address: "{address}:{self.ports.shard}" }}')
         self._add(len(self._source.text), f'cluster: {{ peers: ["{address}:{MESH_PORT}"], key_file: mesh.key }}')
 
     def verify_shards(self, domain: str) -> None:

@@ -1,15 +1,9 @@
 # Written by 'roompin-proxy init'. All settings: docs/reference/configuration.md.
 # Validate changes with 'roompin-proxy check', and apply them with 'roompin-proxy reload'.
 
-# roompin-shard copies nginx's certificates, and adds lines to this file. Keep the form of its lists.
-listen: [":80", ":443"]
-front: { trusted_proxies: [] }
-tls:
-  listen: ":443"
-  certificates: [{ directory: nginx-certificates }]
-# nginx still handles plain HTTP, including the challenges that renew certificates.
-routes:
-  - { listen: ":80", to: "127.0.0.1:8480" }
+# roompin-shard adds lines to this file. Keep the form of its lists.
+listen: "127.0.0.1:8482"
+front: { trusted_proxies: [127.0.0.1] }
 # The default port, 9090, is also the bridge's.
 admin: { address: "127.0.0.1:9091" }
 

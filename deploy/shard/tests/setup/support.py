@@ -72,8 +72,9 @@ class ShardTest(unittest.TestCase):
             self.assertIsInstance(change.after, File)
             self.assertEqual(marks.revert(change.after.text), marks.revert(change.before.text))
             texts[str(change.path.relative_to(self.etc))] = change.after.text
-        if own := shard.own_nginx_file():
-            texts[OWN] = own.text
+        for path, file in shard.generated_files().items():
+            if file:
+                texts[str(path.relative_to(self.etc))] = file.text
         return texts
 
     def assert_stops(self, step, message, **options):

@@ -51,6 +51,9 @@ class OnlyBosh(ShardTest):
         self.replace(PROSODY, "consider_websocket_secure = true\n", "")
         self.replace("prosody/prosody.cfg.lua", "Include", 'modules_enabled = { "ping" --[[ "smacks" ]] }\nInclude')
 
+        self.replace(PROSODY, "/usr/share/jitsi-meet/prosody-plugins/", str(self.etc))
+        self.write("mod_auth_jitsi-anonymous.lua", "")
+
         hosts = "hosts: { anonymousdomain: 'guest.meet.test' }"
         self.replace(CONFIG_JS, "{}", f"{{ {hosts}, bosh: '//meet.test/' + subdir + 'http-bind',\n// websocket: ''\n}}")
 
@@ -59,6 +62,7 @@ class OnlyBosh(ShardTest):
         self.assertIn("\nconfig.websocket = 'wss://meet.test/' + subdir + 'xmpp-websocket';", texts[CONFIG_JS])
         self.assertRegex(texts[PROSODY], '(?s)^consider_websocket_secure = true .*= {"websocket";"smacks";')
         self.assertIn('= {"smacks";', texts["prosody/prosody.cfg.lua"])
+        self.assertIn('authentication = "jitsi-anonymous"', texts[PROSODY])
 
         for name, text in texts.items():
             self.write(name, text)
@@ -71,3 +75,11 @@ class OnlyBosh(ShardTest):
 
         self.replace(SITE, "/xmpp-websocket", "/other")
         self.assertEqual(self.plan(WITH_RESTART), {})
+
+    def test_guests_whose_login_cannot_resume_stay_on_bosh(self):
+        self.replace(PROSODY, '"anonymous"', '"internal_hashed"')
+        self.write(PROSODY, self.read(PROSODY) + 'VirtualHost "guest.meet.test"\nauthentication = "anonymous"\n')
+        (self.etc / "mod_auth_jitsi-anonymous.lua").unlink()
+
+        self.assertEqual(self.plan(WITH_RESTART), {})
+        self.assertIn("this login cannot resume", self.notes)

@@ -14,7 +14,7 @@ from contextlib import redirect_stderr, redirect_stdout
 from pathlib import Path
 from unittest.mock import patch
 
-from roompin_shard import cli, commands, network, state, system
+from roompin_shard import cli, commands, network, state, switch, system
 from roompin_shard.pairing import site_files
 from roompin_shard.shard import Shard
 from roompin_shard.steps import link, module, renewal
@@ -23,6 +23,7 @@ from roompin_shard.switch import Switch
 RELEASED = Path(__file__).parents[4] / "common/released"
 ADDRESSES = {"first": "10.0.0.11", "second": "10.0.0.12"}
 STATE = "var/lib/roompin-shard/state.json"
+YAML = "etc/roompin/roompin.yaml"
 ACCOUNTS = "var/lib/prosody/meet%2etest/accounts"
 
 
@@ -48,8 +49,8 @@ class PairTest(unittest.TestCase):
             (module, "local_keys", lambda: (self.root / "etc/roompin/module.key").read_text().split()),
             (network, "interface_addresses", lambda: [self.address]),
             (network, "own_address_towards", lambda _: self.address),
-            (network, "resolve", lambda _: set()),
-            (Switch, "_status", lambda *_: 200),
+            (Switch, "_status", lambda *_, **__: 200),
+            (switch, "NGINX_RELOAD_TIME", 0),
             (system, "run", run),
             (system, "is_installed", lambda _: True),
             (system, "group_id", lambda *_: os.getgid()),
@@ -133,26 +134,65 @@ class ReleasedPair(PairTest):
             side[STATE] = json.loads("".join(side[STATE]["lines"])) | {"changed_at": None}
         self.assertEqual(*sides)
 
-    def test_setup_and_the_copy_of_certificates_change_nothing(self):
+    def convert(self, machine, entries):
+        """Installs a machine, and returns its entries after today's `setup`."""
+        self.install(machine, entries)
+        self.run_command("setup")
+        return self.entries()
+
+    def test_machine_stays_as_it_is_until_the_next_setup(self):
         for record in self.records():
             for machine in ADDRESSES:
                 self.install(machine, record[machine]["after"])
-                for command in ["setup --dry-run", "setup", "copy-certificates"]:
+                for command in ["setup --dry-run", "copy-certificates"]:
                     self.run_command(*command.split())
                     self.assert_entries(record[machine]["after"])
 
-    def test_undo_restores_the_first_machine(self):
+    def test_setup_writes_what_it_would_on_a_new_machine(self):
+        for record in self.records():
+            before = record["first"]["before"]
+            converted = self.convert("first", record["first"]["after"])
+            self.assertEqual(converted["etc/nginx/sites-enabled/wiki"], before["etc/nginx/sites-enabled/wiki"])
+
+            written_by_init = Path(__file__).with_name("roompin.yaml").read_text().split("\n")
+            self.install("first", before | {YAML: before[YAML] | {"lines": written_by_init}})
+            self.run_command("setup", "--restart")
+            self.run_command("invite", ADDRESSES["second"], "--output", self.invitation)
+            self.assert_entries(converted)
+
+    def test_setup_stops_if_the_proxy_serves_more_than_jitsi(self):
+        additions = {"tls:": "  turn: 127.0.0.1:3478", "routes:": "  - { host: pad.test, to: 10.0.0.5:9001 }"}
+        for record in self.records():
+            after = record["first"]["after"]
+            for section, line in additions.items():
+                lines = "\n".join(after[YAML]["lines"]).replace(f"\n{section}", f"\n{section}\n{line}").split("\n")
+                self.install("first", after | {YAML: after[YAML] | {"lines": lines}})
+                self.assertIn("nginx gets ports 80 and 443 back", self.run_command("setup", status=1))
+
+    def test_undo_restores_the_first_machine_once_it_is_alone(self):
         for record in self.records():
             self.install("first", record["first"]["after"])
+            self.assertIn("setup --alone", self.run_command("undo", status=1))
+
+            self.run_command("setup", "--alone")
+            self.run_command("undo")
+            self.assert_entries(record["first"]["before"] | {YAML: self.entries()[YAML]})
+
+    def test_undo_restores_a_machine_that_was_never_converted(self):
+        for record in self.records():
+            self.install("first", record["first"]["after"])
+            state_file = self.root / STATE
+            state_file.write_text(state_file.read_text().replace(f'"peer": "{ADDRESSES["second"]}"', '"peer": ""'))
             self.run_command("undo")
             self.assert_entries(record["first"]["before"])
 
     def test_undo_leaves_the_second_machine_with_the_copied_site(self):
         for record in self.records():
             self.install("second", record["second"]["after"])
+            self.run_command("setup", "--alone")
             self.run_command("undo")
 
-            expected = record["second"]["before"] | record["invitation"]
+            expected = record["second"]["before"] | record["invitation"] | {YAML: self.entries()[YAML]}
             del expected["invitation.json"]
             # The machine keeps its own address for TURN.
             coturn = expected["etc/turnserver.conf"]
@@ -167,15 +207,15 @@ class ReleasedPair(PairTest):
 
                 self.run_command("setup", "--alone")
                 self.assertNotIn(ADDRESSES[peer], str(self.entries()))
-                self.assertEqual(self.entries().keys(), record[machine]["after"].keys())
 
     def test_invitation_has_the_same_result_on_a_new_and_on_a_paired_machine(self):
         for record in self.records():
+            converted = self.convert("second", record["second"]["after"])
             self.write_invitation(record["invitation"])
             for moment in ["before", "after"]:
                 self.install("second", record["second"][moment])
                 self.run_command("join", self.invitation)
-                self.assert_entries(record["second"]["after"])
+                self.assert_entries(converted)
 
     def test_invitation_asks_for_an_upgrade_if_the_packages_differ(self):
         for record in self.records():
@@ -189,10 +229,14 @@ class ReleasedPair(PairTest):
     def test_new_invitation_adds_an_account_and_changes_nothing_else(self):
         account = {f"{ACCOUNTS}/bob.dat": {"mode": "640", "lines": ["return {};"]}}
         for record in self.records():
-            self.install("first", record["first"]["after"] | account)
-            self.run_command("invite", ADDRESSES["second"], "--output", self.invitation)
-            self.assert_entries(record["first"]["after"] | account)
+            first, second = (self.convert(machine, record[machine]["after"]) for machine in ADDRESSES)
 
-            self.install("second", record["second"]["after"])
+            self.install("first", first | account)
+            self.run_command("invite", ADDRESSES["second"], "--output", "-", status=1)
+            output = self.run_command("invite", ADDRESSES["second"], "--output", self.invitation)
+            self.assert_entries(first | account)
+            self.assertNotIn("Allow TCP", output)
+
+            self.install("second", second)
             self.run_command("join", self.invitation)
-            self.assert_entries(record["second"]["after"] | account)
+            self.assert_entries(second | account)

@@ -11,8 +11,9 @@ from roompin_shard.options import LocalProxy
 from roompin_shard.pairing import archive, invitation, site_files
 from roompin_shard.pairing.invitation import Invitation
 from roompin_shard.problem import Problem
-from roompin_shard.steps import client_address, peer, ports, renewal, turn
-from support import GUIDE, PROSODY, SITE, ShardTest
+from roompin_shard.shard import SITE_FILE
+from roompin_shard.steps import client_address, front, renewal, turn
+from support import GUIDE, OWN, PROSODY, SITE, ShardTest
 
 YAML = "roompin/roompin.yaml"
 OTHER_SITE = "nginx/sites-enabled/other"
@@ -33,64 +34,55 @@ class MachineTest(ShardTest):
         return super().shard(**{"proxies": ["127.0.0.1"], "local": LocalProxy(), **options})
 
 
-class Ports(MachineTest):
-    def test_every_site_moves_and_refuses_strangers_before_any_other_rule(self):
-        for end in ["\n", "\r\n"]:
-            lines = ["server {", "return 200;", "listen [::]:443 ssl; # 443", "server_name Wiki.test;", "}"]
-            self.write(OTHER_SITE, end.join(lines))
-            texts = self.plan(ports)
-
-            self.assertRegex(texts[OTHER_SITE], r"(?s){\s+if \(\$roompin_bypasses_proxy.*listen \[::\]:8443 ssl;")
-            self.assertIn('host: ["wiki.test"], to: "127.0.0.1:8443"', texts[YAML])
-
-    def test_what_cannot_work_behind_the_proxy_stops_the_command(self):
-        for directives, error in [
-            ("listen 443 quic;", "`quic`"),
-            ("listen 443 ssl proxy_protocol;", "`proxy_protocol`"),
-            ("listen 192.0.2.1:443;", "all addresses"),
-            ("listen 80; listen 81;", "server of its own"),
-            ("listen 8443;", "8443 is in use"),
-            ("root /;", "port 80 by default"),
-            ("listen 443; ssl_verify_client on;", "client certificates"),
-            ("listen 80; return 301 http://a:$server_port;", "public port"),
-            ("listen 80; set_real_ip_from 192.0.2.1;", "load balancer"),
-            ("listen 80; location /http-bind { proxy_pass http://a; }", "could bypass"),
-            ("listen 443;\nserver_name *.test;", "cannot route"),
-            ("listen 80; root /;", "line of its own"),
-        ]:
-            with self.subTest(directives):
-                self.write(OTHER_SITE, f"server {{\n{directives}\n}}")
-                self.assert_stops(ports, f"other:.*{error}")
+class Front(MachineTest):
+    def test_only_the_site_of_jitsi_is_edited(self):
+        self.write(OTHER_SITE, "server { listen 192.0.2.1:443 quic; ssl_verify_client on; }")
+        self.assertEqual(self.plan(front).keys(), {SITE, SITE_FILE, OWN})
+        self.assertEqual(self.plan(client_address).keys(), {SITE, SITE_FILE})
 
     def test_all_obstacles_are_listed_at_once(self):
-        self.replace("nginx/nginx.conf", "http {", "stream { server { listen 443; } }\nhttp {")
-        self.sockets.side_effect = lambda _, port: [network.Socket("", "apache2")] if port == "80" else []
-        self.assert_stops(ports, "apache2.*needs port 443.*cannot be skipped", skipped=["client-address"])
+        self.replace(SITE, "listen 443 ssl http2;", "listen 443 ssl; listen 80; ssl_verify_client on;")
+        self.write(OTHER_SITE, "server { listen 8443; }")
+        self.sockets.side_effect = lambda _, port: [network.Socket("", "tomcat")] if port == "8480" else []
 
-    def test_other_site_with_its_own_trusted_addresses_sees_its_clients(self):
-        self.write(OTHER_SITE, "server { listen 80; real_ip_header X-Forwarded-For;\nset_real_ip_from 10.1.0.1;\n}")
-        self.assertIn("set_real_ip_from 127.0.0.1;", self.plan(client_address)[OTHER_SITE])
+        expected = "cannot be skipped.*only HTTPS.*client certificate.*other:1: port 8443.*tomcat"
+        self.assert_stops(front, expected, skipped=["client-address"])
+
+    def test_each_log_gets_a_request_once(self):
+        self.replace("nginx/nginx.conf", "http {", "http { access_log a.log main buffer=4k;")
+        self.assertIn("access_log a.log main buffer=4k if=$roompin_is_public;", self.plan(front)[SITE])
+
+        self.replace(SITE, "proxy_http_version", "access_log b.log;\nproxy_http_version")
+        site = self.plan(front)[SITE]
+        self.assertIn("access_log b.log combined if=$roompin_is_public;", site)
+        self.assertNotIn("a.log", site)
+
+    def test_site_behind_a_load_balancer_keeps_the_list_that_it_inherits(self):
+        self.write("nginx/conf.d/cdn.conf", "set_real_ip_from 192.0.2.0/24; real_ip_header X-Forwarded-For;")
+        self.assertNotIn(SITE_FILE, self.plan(client_address))
+        self.assertIn("default $remote_addr;", self.plan(front)[OWN])
 
     def test_turn_keeps_the_domain(self):
         self.write("turnserver.conf", "use-auth-secret\nexternal-ip=203.0.113.5")
         self.assertEqual(self.plan(turn), {})
 
-    def test_renewal_must_leave_its_challenges_to_nginx(self):
-        self.write("letsencrypt/renewal/meet.test.conf", "authenticator = webroot")
+    def test_renewal_must_leave_nginx_running_only_with_two_machines(self):
+        self.write("letsencrypt/renewal/wiki.test.conf", "authenticator = standalone")
+        self.write("letsencrypt/renewal/meet.test.conf", "authenticator = nginx")
         self.assertEqual((self.plan(renewal, local=PAIRED), self.notes), ({}, ""))
 
-        self.replace(SITE, "listen 80;", "listen 80; return 301 https://meet.test;")
-        self.assert_stops(renewal, "respond to ACME challenges itself", local=PAIRED)
-
-        self.write("letsencrypt/renewal/wiki.test.conf", "authenticator = nginx")
-        self.assert_stops(renewal, "wiki.test.conf: certbot needs a port")
+        self.write("letsencrypt/renewal/meet.test.conf", "authenticator = standalone")
+        self.assertEqual((self.plan(renewal), self.notes), ({}, ""))
+        self.assert_stops(renewal, "meet.test.conf: with two machines", local=PAIRED)
 
     def test_machines_with_public_addresses_verify_each_other(self):
         local = LocalProxy("203.0.113.12", "shard-2")
-        self.assert_stops(peer, "not a valid certificate", local=local)
+        self.assert_stops(front, "not a valid certificate", local=local)
 
         with patch.dict(os.environ, SSL_CERT_FILE=str(self.etc / "ca.crt")):
-            self.assertIn("tls: { name: meet.test, sni", self.plan(peer, local=local)[YAML])
+            texts = self.plan(front, local=local)
+        self.assertIn("tls: { name: meet.test, sni", texts[YAML])
+        self.assertIn("proxy_ssl_verify on;", texts[OWN])
 
 
 class Copy(MachineTest):
@@ -106,7 +98,7 @@ class Copy(MachineTest):
         self.write("nginx/users", "ann")
         self.write(OTHER_SITE, "server {\nlisten 80;\n}")
         original = self.read(SITE)
-        self.write(SITE, self.plan(ports)[SITE])
+        self.write(SITE, self.plan(front)[SITE])
 
         entries = self.copy()
         self.assertEqual(entries[self.etc / SITE].text, original)

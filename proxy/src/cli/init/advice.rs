@@ -23,7 +23,7 @@ pub(super) fn render(plan: &Plan<'_>, written: &Written) -> String {
 
     if plan.options.shares_machine() {
         return format!(
-            "{}{}\nNothing else has changed yet. The next command gives nginx's ports to the proxy, and interrupts \
+            "{}{}\nNothing else has changed yet. The next command puts the proxy behind nginx, and interrupts \
              running\nmeetings once. Add --dry-run to see its changes first.\n  sudo roompin-shard setup{} --restart\n",
             findings(plan, written),
             limits(plan),

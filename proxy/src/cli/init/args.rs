@@ -17,7 +17,7 @@ pub(in crate::cli) struct Init {
     pub(super) site: SiteName,
     /// A shard, as HOST, HOST:PORT or NAME=HOST:PORT. The default names are shard-1, shard-2 and so on. Without a
     /// port, those of Jitsi's packages and containers are tried. Without a shard, the proxy shares this machine with
-    /// its Jitsi, and uses nginx's certificates.
+    /// its Jitsi, and runs behind nginx.
     #[arg(value_name = "SHARD", value_parser = ShardArgument::parse)]
     pub(super) shards: Vec<ShardArgument>,
 
@@ -69,7 +69,7 @@ impl Init {
         self.acme.is_some() || self.certificate.is_some() || self.shares_machine()
     }
 
-    /// Returns whether the proxy will take the ports of the Jitsi on this machine.
+    /// Returns whether the proxy will run behind the nginx of the Jitsi on this machine.
     pub(super) fn shares_machine(&self) -> bool {
         self.shards.is_empty()
     }

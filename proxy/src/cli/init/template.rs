@@ -44,7 +44,7 @@ pub(super) fn render(plan: &Plan<'_>) -> String {
 fn front(plan: &Plan<'_>) -> String {
     let options = plan.options;
     if let Some(ports) = plan.local_ports {
-        return in_front_of_nginx(options, ports);
+        return behind_nginx(ports);
     }
     if options.terminates_tls() {
         return https(plan);
@@ -67,15 +67,10 @@ fn front(plan: &Plan<'_>) -> String {
     )
 }
 
-fn in_front_of_nginx(options: &Init, Ports { http, admin, .. }: Ports) -> String {
-    let trusted = list(options.behind.iter().map(network));
-
+fn behind_nginx(Ports { listen, admin, .. }: Ports) -> String {
     format!(
-        "# roompin-shard copies nginx's certificates, and adds lines to this file. Keep the form of its lists.\n\
-         listen: [\":80\", \":443\"]\nfront: {{ trusted_proxies: {trusted} }}\n\
-         tls:\n  listen: \":443\"\n  certificates: [{{ directory: nginx-certificates }}]\n\
-         # nginx still handles plain HTTP, including the challenges that renew certificates.\n\
-         routes:\n  - {{ listen: \":80\", to: \"127.0.0.1:{http}\" }}\n\
+        "# roompin-shard adds lines to this file. Keep the form of its lists.\n\
+         listen: \"127.0.0.1:{listen}\"\nfront: {{ trusted_proxies: [127.0.0.1] }}\n\
          # The default port, 9090, is also the bridge's.\n\
          admin: {{ address: \"127.0.0.1:{admin}\" }}\n"
     )
@@ -114,7 +109,7 @@ fn shards(plan: &Plan<'_>) -> String {
         "# Pins and the shards' settings refer to these names, so do not change them.\nshards:\n  static:\n",
     );
     for shard in &plan.site.shards {
-        let address = plan.local_ports.map_or(shard.address.clone(), |ports| format!("127.0.0.1:{}", ports.https));
+        let address = plan.local_ports.map_or(shard.address.clone(), |ports| format!("127.0.0.1:{}", ports.shard));
         text += &format!("    - {{ name: {}, address: {} }}\n", scalar(&shard.name), scalar(&address));
     }
 

@@ -109,7 +109,7 @@ fn existing_certificate_can_be_combined_with_acme_and_a_cdn() {
 #[test]
 fn shared_machine_gets_the_file_that_setup_expects() {
     let own = options("meet.test");
-    let local_ports = Some(local::Ports { http: 8480, https: 8443, admin: 9091 });
+    let local_ports = Some(local::Ports { listen: 8482, shard: 8443, admin: 9091 });
     let mut plan = Plan { local_ports, ..plan(&own, Host::Systemd) };
     plan.site.shards.truncate(1);
 

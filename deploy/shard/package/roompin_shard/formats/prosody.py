@@ -49,3 +49,12 @@ def load(workspace: Workspace, main: Path) -> list[Source]:
 def settings(sources: list[Source], name: str) -> list[Setting]:
     """Returns each assignment of an option, in any section."""
     return [Setting(source, value) for source in sources for value in tokens.assignments(tokens.lua(source.text), name)]
+
+
+def module_files(sources: list[Source], names: list[str]) -> list[Path]:
+    """Returns the files and directories of those modules that are installed."""
+    directories = [path for it in settings(sources, "plugin_paths") for path in it.value.strings()]
+    directories += ["/usr/local/lib/prosody/modules", "/usr/lib/prosody/modules"]
+
+    paths = (Path(it, f"mod_{name}{suffix}") for it in directories for name in names for suffix in (".lua", ""))
+    return [path for path in paths if path.exists()]

@@ -24,11 +24,14 @@ def invite(state: State, address: str, output: Path, mode: Mode) -> None:
     local = state.options.local
     if local is None:
         raise Problem("This machine has no proxy of its own. Run `roompin-proxy init DOMAIN` and `setup` first.")
+    if output.name == "-":
+        raise Problem("--output needs the name of a file, because standard output shows the changes.")
     if address in network.interface_addresses():
         raise Problem(f"{address} belongs to this machine. Name the other one.")
     if local.peer not in ("", address):
         raise Problem(f"The other machine is {local.peer}. To replace it, first run `roompin-shard setup --alone`.")
 
+    is_new = not local.peer
     name = local.peer_name or ("shard-2" if state.options.name != "shard-2" else "shard-1")
     local = replace(local, peer=address, peer_name=name)
     state.options.use_local_proxy(local)
@@ -38,15 +41,18 @@ def invite(state: State, address: str, output: Path, mode: Mode) -> None:
     _refuse(list(invitation.sender_obstacles(shard, offer.sender_address)))
     shard.workspace.put(output.absolute(), offer.pack(site_files.for_peer(shard, name)), is_secret=True)
 
-    config = ProxyConfig(shard)
+    ports = ProxyConfig(shard).ports
     shard.notes += invitation.sender_notes(shard)
     commands.setup(shard, state, None, mode)
-    if not mode.dry_run:
-        print(
-            f"\nAllow TCP {MESH_PORT}, {config.https_port} and {config.http_port} between {offer.sender_address} and "
-            f"{address}. Copy the invitation there, and run:\n  sudo roompin-shard join {output.name}\n"
-            f"Delete both copies afterwards, because they contain the site's keys and accounts."
-        )
+    if mode.dry_run:
+        return
+
+    if is_new:
+        print(f"\nAllow TCP {MESH_PORT}, {ports.shard} and {ports.peer} between {offer.sender_address} and {address}.")
+    print(
+        f"\nCopy the invitation to {address}, and run there:\n  sudo roompin-shard join {output.name}\n"
+        f"Delete both copies afterwards, because they contain the site's keys and accounts."
+    )
 
 
 def join(state: State, content: bytes, mode: Mode) -> None:

@@ -50,7 +50,7 @@ class Invitation:
             load_balancers=shard.options.load_balancers,
             skipped=shard.options.skipped,
             packages={name: version for name in packages if (version := _installed_version(name))},
-            modules=sorted(set(_module_files(shard))),
+            modules=_module_files(shard),
         )
 
     def pack(self, entries: Entries) -> File:
@@ -143,12 +143,8 @@ def _installed_version(package: str) -> str:
     return version if status == "installed" else ""
 
 
-def _module_files(shard: Shard) -> Iterator[str]:
+def _module_files(shard: Shard) -> list[str]:
     """Prosody starts without a module that is missing, even if that module protects meetings."""
     names = [name for it in prosody.settings(shard.prosody, "modules_enabled") for name in it.value.strings()]
     names += [f"auth_{it.value.string}" for it in prosody.settings(shard.prosody, "authentication")]
-    directories = [path for it in prosody.settings(shard.prosody, "plugin_paths") for path in it.value.strings()]
-
-    for directory in [*directories, "/usr/local/lib/prosody/modules", "/usr/lib/prosody/modules"]:
-        paths = (Path(directory, f"mod_{name}{suffix}") for name in names for suffix in (".lua", ""))
-        yield from (str(path) for path in paths if path.exists())
+    return sorted({str(path) for path in prosody.module_files(shard.prosody, names)})

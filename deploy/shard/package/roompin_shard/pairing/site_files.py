@@ -7,10 +7,9 @@ from pathlib import Path
 
 from .. import files, marks, proxy_config, services, system, x509
 from ..files import Change, File
-from ..formats.nginx import Directive, server_names
 from ..proxy_config import ProxyConfig
 from ..shard import Shard
-from ..steps import certificate, turn
+from ..steps import turn
 from ..workspace import Source
 from .archive import Entries
 
@@ -36,7 +35,7 @@ def read(shard: Shard) -> Entries:
     paths += [*shard.config_scripts, *etc.glob("jitsi/meet/**/*"), *etc.glob("jitsi/jicofo/*"), *_accounts()]
     paths += [path for path in etc.glob("roompin/*") if path.name != "shard.key"]
 
-    for block in [shard.http, *(block for server in _own_servers(shard) for block in server.walk())]:
+    for block in [shard.http, *(block for server in shard.domain_servers for block in server.walk())]:
         for name in ("auth_basic_user_file", "ssl_dhparam"):
             paths += [etc / "nginx" / directive.value for directive in block.all(name)]
 
@@ -58,11 +57,11 @@ def for_peer(shard: Shard, name: str) -> Entries:
     entries[shard.etc / proxy_config.FILE] = File(ProxyConfig(shard).with_shard_name(name))
 
     chain_path, key_path, turn_chain_path, turn_key_path = _certificate_paths(shard)
-    chain, key = (files.read_text(path) for path in certificate.files_of(shard, shard.servers[0]))
+    chain, key = (files.read_text(path) for path in shard.certificate_of(shard.servers[0]))
     entries |= {chain_path: File(chain, 0o600), key_path: File(key, 0o600)}
 
     edits: dict[Source, set[marks.Edit]] = {}
-    for server in _own_servers(shard):
+    for server in shard.domain_servers:
         for setting, path in (("ssl_certificate", chain_path), ("ssl_certificate_key", key_path)):
             for it in server.effective(setting):
                 edits.setdefault(it.source, set()).add(marks.Edit(it.start, it.end, f"{setting} {path};"))
@@ -114,14 +113,10 @@ def _certificate_paths(shard: Shard) -> list[Path]:
     return [shard.etc / name.format(shard.domain) for name in names]
 
 
-def _own_servers(shard: Shard) -> list[Directive]:
-    return [it for it in shard.http.all("server") if it in shard.servers or shard.domain.lower() in server_names(it)]
-
-
 def _nginx_sources(shard: Shard) -> set[Source]:
     """Returns all of nginx's files but those of other sites. Jitsi's site can inherit access rules from any of them."""
     of_servers = {it.source for server in shard.http.all("server") for it in server.walk()}
-    of_jitsi = {it.source for server in _own_servers(shard) for it in server.walk()}
+    of_jitsi = {it.source for server in shard.domain_servers for it in server.walk()}
     restrictions = {it.source for it in shard.http.children if it.name.startswith(("allow", "deny", "auth_"))}
 
     return ({it.source for it in shard.http.walk()} - of_servers) | of_jitsi | restrictions

@@ -20,11 +20,6 @@ def plan(shard: Shard) -> None:
     locations = [location for server in shard.servers for location in xmpp_locations(server)]
     for location in locations:
         _forward_address(location)
-
-    # A local proxy is in front of all sites, whose access rules would take every client for this machine.
-    if shard.options.local:
-        locations = [block for server in shard.public_servers for block in (server, *server.descendants("location"))]
-    for location in locations:
         _check_existing_settings(location, has_load_balancer)
         _add_to_own_list(location, shard.http, trust)
 
@@ -34,9 +29,15 @@ def plan(shard: Shard) -> None:
         lines.append(f"real_ip_header {_HEADER};")
     if has_load_balancer and not all(location.effective("real_ip_recursive") for location in locations):
         lines.append("real_ip_recursive on;")
-    shard.add_to_own_nginx_file(lines)
 
-    _report_stream_server(shard)
+    # The other sites of a machine with a proxy stay as they are, unless Jitsi's site needs the list that they share.
+    if shard.options.local and not shard.http.all("set_real_ip_from"):
+        shard.site_lines += lines
+    else:
+        shard.add_to_own_nginx_file(lines)
+
+    if not shard.options.local:
+        _report_stream_server(shard)
 
 
 def _check_existing_settings(location: Directive, has_load_balancer: bool) -> None:

@@ -2,7 +2,7 @@
 
 import re
 
-from .. import files, marks, network, services, system
+from .. import files, marks, network, services
 from ..formats import properties
 from ..formats.hocon import Setting
 from ..problem import Problem
@@ -91,8 +91,7 @@ def _is_default(pattern: Setting, domain: str) -> bool:
 
 
 def _local_server(shard: Shard) -> list[str]:
-    listener = system.run("ss", "--no-header", "--listening", "--tcp", "--processes", "src", LOCAL_ADDRESS)
-    if listener.succeeded and listener.output and '"nginx"' not in listener.output:
+    if any(it.program != services.NGINX for it in network.sockets("listening", LOCAL_ADDRESS.partition(":")[2])):
         raise Problem(f"Jigasi's outgoing calls need {LOCAL_ADDRESS}, but another program listens there.")
 
     return [
@@ -117,6 +116,9 @@ def _local_server(shard: Shard) -> list[str]:
 
 def _site_origin(shard: Shard) -> str:
     """Returns the local URL of Jitsi's site, which knows how to handle tenants and visitors."""
+    if shard.options.local:
+        return f"https://127.0.0.1:{ProxyConfig(shard).ports.shard}"
+
     named = [server for server in shard.servers if any(shard.domain in n.arguments for n in server.all("server_name"))]
     servers = named or shard.servers
     for server in servers:
@@ -126,8 +128,7 @@ def _site_origin(shard: Shard) -> str:
                 continue
             host = "127.0.0.1" if address[1] in (None, "*", "0.0.0.0") else address[1]
             scheme = "https" if "ssl" in listen.arguments else "http"
-            is_moved = shard.options.local and address[2] == "443"
-            return f"{scheme}://{host}:{ProxyConfig(shard).https_port if is_moved else address[2]}"
+            return f"{scheme}://{host}:{address[2]}"
     raise Problem(f"{servers[0].where}: Jigasi needs a `listen` with an IPv4 port and without `proxy_protocol`.")
 
 

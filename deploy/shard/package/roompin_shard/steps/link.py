@@ -4,7 +4,6 @@ Jitsi's packages edit only the file in conf.avail. With a copy, Prosody ignores 
 """
 
 import hashlib
-from itertools import pairwise
 from pathlib import Path
 
 from .. import files, marks, services
@@ -91,15 +90,7 @@ def _login_missing_from(source: Source, other: Source) -> str | None:
 
 def _authentication(source: Source) -> dict[str, prosody.Setting]:
     """Returns the option `authentication` of each VirtualHost that has it."""
-    code = [token for token in tokens.lua(source.text) if token.text != "("]
-    hosts = [name for keyword, name in pairwise(code) if keyword.text == "VirtualHost"]
-
-    settings = {}
-    for setting in prosody.settings([source], "authentication"):
-        earlier = [host.value for host in hosts if host.start < setting.value.first.start]
-        if earlier:
-            settings[earlier[-1]] = setting
-    return settings
+    return {setting.host: setting for setting in prosody.settings([source], "authentication") if setting.host}
 
 
 def _is_open(authentication: prosody.Setting) -> bool:

@@ -17,17 +17,30 @@ _Edits = Iterator[tuple[Source, marks.Edit]]
 def plan(shard: Shard, *, may_restart: bool) -> None:
     """Never stops the command, because meetings work without this step."""
     try:
-        edits = [*_enable_modules(shard), *_trust_websocket(shard), *_announce_websocket(shard)]
+        edits = [*_enable_modules(shard), *_trust_websocket(shard), *_keep_anonymous_users(shard)]
+        announcement = list(_announce_websocket(shard))
 
         # Browsers would use the WebSocket before Prosody serves it.
-        if not may_restart and any(edit.text.strip() not in source.file.text for source, edit in edits):
+        if not may_restart and any(edit.text.strip() not in source.file.text for source, edit in announcement):
             raise Problem("This Jitsi lacks the WebSocket or stream management. Add --restart to turn them on.")
     except Problem as problem:
         shard.notes.append(f"{problem} Until then, pages reload instead of rejoining silently.")
         return
 
-    for source, edit in edits:
+    for source, edit in edits + announcement:
         source.edit(edit)
+
+
+def _keep_anonymous_users(shard: Shard) -> _Edits:
+    """Prosody's own anonymous login makes each connection a new user, who cannot resume the session. Jitsi's can."""
+    for login in prosody.settings(shard.prosody, "authentication"):
+        if login.value.string != "anonymous" or login.host not in (shard.domain, *_guest_domains(shard)):
+            continue
+        if not prosody.module_files(shard.prosody, ["auth_jitsi-anonymous"]):
+            raise Problem(f"{login.where}: this login cannot resume a session. Upgrade Jitsi, and run `setup` again.")
+
+        old = login.value.first
+        yield login.source, marks.replace_value(old.start, old.text, '"jitsi-anonymous"', marks.LUA)
 
 
 def _enable_modules(shard: Shard) -> _Edits:

@@ -59,11 +59,37 @@ async fn assert_recorder_gets_both_shards(machine: &Machine) {
 }
 
 fn assert_nginx_refuses_clients(address: &str) {
-    for url in [format!("https://{address}:8443/http-bind"), format!("http://{address}:8480/")] {
+    for url in [format!("https://{address}:8443/http-bind"), format!("https://{address}:8480/")] {
         let headers = "--header 'Host: meet.test' --header 'X-Forwarded-For: 127.0.0.1'";
         let request = format!("curl --silent --http1.1 --insecure --noproxy '*' {headers} {url} || echo $?");
         assert_eq!(shell(&request).trim(), "52", "{url} must close the connection without a response");
     }
+}
+
+/// Requests twenty rooms through the public address, and returns their shards, or the status of each failure.
+fn shards_of_rooms() -> String {
+    let options = format!("--silent --insecure --noproxy '*' --connect-to ::{PUBLIC_ADDRESS}: --output /dev/null");
+    let format = "--write-out '%{http_code}:%header{x-jitsi-shard} ' --header 'X-Forwarded-For: 192.0.2.9'";
+    shell(&format!("for room in $(seq 20); do curl {options} {format} https://meet.test/http-bind?room=r$room; done"))
+}
+
+async fn assert_dead_proxy_splits_no_room(first: &Machine, second: &Machine) {
+    let shards = shards_of_rooms();
+    assert!(shards.contains("200:shard-1") && shards.contains("200:shard-2"), "{shards}");
+
+    first.run("systemctl stop roompin-proxy").await;
+    assert_eq!(shards_of_rooms(), shards);
+    let logged = second.run("journalctl --unit roompin-proxy | grep /http-bind | tail -n 1").await;
+    assert!(logged.contains(CLIENT_ADDRESS), "{logged}");
+    assert!(!second.run("cat /var/log/nginx/access.log").await.contains("room=r"), "only the client's nginx logs it");
+
+    second.run("systemctl stop roompin-proxy").await;
+    assert_eq!(shards_of_rooms(), "502: ".repeat(20));
+
+    for machine in [first, second] {
+        machine.run("systemctl start roompin-proxy").await;
+    }
+    first.run(&blocks("status")).await;
 }
 
 #[tokio::test]
@@ -103,9 +129,14 @@ async fn one_server_becomes_two_and_one_again() {
 
         assert_recorder_gets_both_shards(&second).await;
 
+        assert_dead_proxy_splits_no_room(&first, &second).await;
+
         drop(second);
         assert_renews(&first, RENEW).await;
 
+        let refusal = first.try_run("roompin-shard undo").await.unwrap_err();
+        assert!(refusal.contains("setup --alone"), "{refusal}");
+        first.run("roompin-shard setup --alone").await;
         first.run(&blocks("removal")).await;
         assert_eq!(first.run(FILES).await, original);
         assert_renews(&first, RENEW).await;
@@ -116,10 +147,59 @@ async fn one_server_becomes_two_and_one_again() {
 
 #[tokio::test]
 #[ignore = "needs root and the package: run `make test-package`"]
-async fn nginx_gets_its_ports_back_if_the_proxy_fails_or_is_removed() {
+async fn all_sites_work_while_the_operator_changes_nginx_and_breaks_the_proxy() {
     isolated_as_root(async {
         let internet = Internet::start(LONG_LIFETIME).await;
-        server(1, &internet).await.run("/source/deploy/tests/guide/switch-back").await;
+        let machine = server(1, &internet).await;
+        machine.run(&format!("ip address add {PUBLIC_ADDRESS}/24 dev eth0")).await;
+        machine.run("/source/deploy/tests/guide/live-server").await;
+    })
+    .await;
+}
+
+#[tokio::test]
+#[ignore = "needs root, the package and version 0.3.0: run `make released-upgrade`"]
+async fn released_pair_is_converted_one_machine_at_a_time() {
+    isolated_as_root(async {
+        let internet = Internet::start(LONG_LIFETIME).await;
+        let (first, second) = tokio::join!(server(1, &internet), server(2, &internet));
+        first.run(&format!("ip address add {PUBLIC_ADDRESS}/24 dev eth0\n{INSTALLER} admin@example.org")).await;
+
+        for machine in [&first, &second] {
+            machine.run("cp /source/target/release-31eb02d/tree/target/package/roompin-shard_*.deb /old.deb").await;
+            machine.run("dpkg --install /roompin_*.deb /old.deb").await;
+        }
+        first.run("/source/target/release-31eb02d/debug/roompin-proxy init meet.test").await;
+        first.run("roompin-shard setup --restart; roompin-shard invite 10.0.0.12").await;
+        second.upload(&first.path("/roompin-invitation.tgz"), "/invitation");
+        second.run("roompin-shard join /invitation").await;
+        verify(&first).await;
+
+        let conference = Conference::with_participants(BASE, "guide", 2, 0).await;
+        conference.together().await;
+        let shards = shards_of_rooms();
+        let owner_of_port = "ss --no-header --listening --tcp --processes sport :443";
+
+        for machine in [&first, &second] {
+            machine.run("dpkg --install /roompin-shard_*.deb").await;
+            assert!(machine.run(owner_of_port).await.contains("roompin-proxy"));
+        }
+        assert_renews(&first, RENEW).await;
+
+        first.run("roompin-shard setup").await;
+        assert!(first.run(owner_of_port).await.contains("nginx"));
+        assert_eq!(shards_of_rooms(), shards);
+        conference.exchange_messages("converted").await;
+        conference.assert_undisturbed();
+
+        // The other machine cannot take over yet, and must not serve the rooms without its proxy.
+        first.run("systemctl stop roompin-proxy").await;
+        assert_eq!(shards_of_rooms(), "502: ".repeat(20));
+        first.run("systemctl start roompin-proxy").await;
+
+        second.run("roompin-shard setup").await;
+        verify(&first).await;
+        assert_dead_proxy_splits_no_room(&first, &second).await;
     })
     .await;
 }
