@@ -22,6 +22,11 @@ for n in 1 2; do
 done
 new=$(echo /packages/roompin_*.deb)
 
+if grep -qE '^VERSION_CODENAME=(bookworm|jammy)' /etc/os-release; then
+  step 'the C library of Ubuntu 22.04 is sufficient'
+  dpkg --compare-versions "$(dpkg-deb --field "$new" Depends | grep -oP 'libc6 \(>= \K[^)]+')" le 2.35
+fi
+
 step 'install, and write the shards into the configuration'
 if [[ -e /packages/old.deb ]]; then dpkg --install /packages/old.deb; else dpkg --install "$new"; fi
 systemctl is-enabled roompin-proxy

@@ -125,6 +125,13 @@ impl Config {
     pub fn serves_http(&self) -> bool {
         self.media.is_none() || !self.shards.is_empty() || !self.routes.is_empty()
     }
+
+    /// Returns whether all clients arrive through a web server on this machine, which terminates TLS.
+    #[doc(hidden)]
+    pub fn has_local_front(&self) -> bool {
+        let fronts = &self.front.trusted_proxies;
+        self.tls.is_none() && !fronts.is_empty() && fronts.iter().all(|front| front.addr().is_loopback())
+    }
 }
 
 /// Further settings of the configuration file. They are kept outside [`Config`], because adding a field to that struct

@@ -88,7 +88,8 @@ impl Settings {
             jitsi: jitsi.cloned(),
             sources: if config.shards.is_empty() { Vec::new() } else { source_names(&config.shards).collect() },
             terminates_tls: config.tls.is_some(),
-            may_serve_turn: config.tls.as_ref().is_some_and(|tls| tls.relays.turn.is_some() || has_local_shard),
+            may_serve_turn: config.tls.as_ref().is_some_and(|tls| tls.relays.turn.is_some() || has_local_shard)
+                || has_local_shard && config.has_local_front(),
             reads_room_parameter: rooms.other_parameters.iter().chain([&rooms.parameter]).any(|name| name == "room"),
             shared: shared.map(|(name, value)| (name.into(), describe(value))).into(),
             rejoin,

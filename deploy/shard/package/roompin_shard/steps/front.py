@@ -64,6 +64,7 @@ def _site(ports: Ports) -> list[str]:
             "location = roompin",
             "proxy_pass http://$roompin_upstream$request_uri;",
             "proxy_next_upstream error;",
+            "error_log /var/log/nginx/error.log crit;  # While the proxy is down, each error would contain a token.",
             f"proxy_redirect https://$host:{ports.shard}/ https://$host/;",
             *_FORWARD,
         ),

@@ -48,10 +48,8 @@ pub(in crate::meeting_check) struct Verification {
 impl Verification {
     pub(in crate::meeting_check) fn new(config: &Config) -> Option<Self> {
         let tls = config.shards.tls.as_ref()?;
-        let fronts = &config.front.trusted_proxies;
-        let has_local_front = !fronts.is_empty() && fronts.iter().all(|it| it.addr().is_loopback());
 
-        (tls.verify || has_local_front && config.tls.is_none()).then(|| Self {
+        (tls.verify || config.has_local_front()).then(|| Self {
             name: tls.sni.clone().or(tls.name.clone()).and_then(|name| name.try_into().ok()),
             pinned: tls.ca.as_deref().and_then(|path| certificate::read_chain(path).ok()).unwrap_or_default(),
             is_only_local: !tls.verify,

@@ -74,6 +74,7 @@ fn shards_of_rooms() -> String {
 }
 
 async fn assert_dead_proxy_splits_no_room(first: &Machine, second: &Machine) {
+    second.run(": >/var/log/nginx/access.log").await;
     let shards = shards_of_rooms();
     assert!(shards.contains("200:shard-1") && shards.contains("200:shard-2"), "{shards}");
 
