@@ -2,7 +2,7 @@
 
 use super::{
     LONG_LIFETIME,
-    internet::{BASE, CLIENT_ADDRESS, Internet, PUBLIC_ADDRESS},
+    internet::{BASE, CLIENT_ADDRESS, Internet, PUBLIC_ADDRESS, RELAY},
     shard,
     text::blocks,
     trust_authority, verify,
@@ -11,7 +11,7 @@ use crate::{
     debian::machine::Machine,
     media::namespace::{isolated_as_root, shell},
     prosody::conference::Conference,
-    support::until,
+    support::{Tunnel, until},
 };
 
 /// Does with certbot what Jitsi's script does with acme.sh, which Debian 12 lacks.
@@ -73,6 +73,18 @@ fn shards_of_rooms() -> String {
     shell(&format!("for room in $(seq 20); do curl {options} {format} https://meet.test/http-bind?room=r$room; done"))
 }
 
+/// Holds the WebSockets of 500 participants, each of whom has one to Prosody and one to the bridge.
+async fn assert_crowd_fits() {
+    let mut tunnels = Vec::new();
+    for number in 0..1000 {
+        tunnels.push(Tunnel::open(RELAY.parse().unwrap(), &format!("/colibri-ws/shard-1/a/{number}")).await);
+    }
+
+    for tunnel in &mut tunnels {
+        assert_eq!(tunnel.shard_name().await, "shard-1");
+    }
+}
+
 async fn assert_dead_proxy_splits_no_room(first: &Machine, second: &Machine) {
     second.run(": >/var/log/nginx/access.log").await;
     let shards = shards_of_rooms();
@@ -83,6 +95,9 @@ async fn assert_dead_proxy_splits_no_room(first: &Machine, second: &Machine) {
     let logged = second.run("journalctl --unit roompin-proxy | grep /http-bind | tail -n 1").await;
     assert!(logged.contains(CLIENT_ADDRESS), "{logged}");
     assert!(!second.run("cat /var/log/nginx/access.log").await.contains("room=r"), "only the client's nginx logs it");
+
+    // This path takes the most connections.
+    assert_crowd_fits().await;
 
     second.run("systemctl stop roompin-proxy").await;
     assert_eq!(shards_of_rooms(), "502: ".repeat(20));
@@ -198,7 +213,10 @@ async fn released_pair_is_converted_one_machine_at_a_time() {
         assert_eq!(shards_of_rooms(), "502: ".repeat(20));
         first.run("systemctl start roompin-proxy").await;
 
-        second.run("roompin-shard setup").await;
+        // The restart loads the new module.
+        for machine in [&second, &first] {
+            machine.run("roompin-shard setup --restart").await;
+        }
         verify(&first).await;
         assert_dead_proxy_splits_no_room(&first, &second).await;
     })
