@@ -6,6 +6,7 @@ local id = require "util.id";
 local jid = require "util.jid";
 local now = require "util.time".monotonic;
 local rostermanager = require "core.rostermanager";
+local set = require "util.set";
 local st = require "util.stanza";
 local usermanager = require "core.usermanager";
 
@@ -235,6 +236,44 @@ local function has_room_storage(context)
     return is_ok and not err;
 end
 
+--- A hash of each loaded module's file, as it was when the module was first seen.
+local module_hashes = setmetatable({}, { __mode = "k" });
+
+--- Returns a hash of a plugin's file. Prosody's own modules have none, because they differ between its versions.
+---@param loaded table
+---@return string
+local function hash_module(loaded)
+    local path = loaded.module.path or "";
+    if not module_hashes[loaded] then
+        local file = path:sub(1, #prosody.paths.source + 1) ~= prosody.paths.source .. "/" and io.open(path);
+        module_hashes[loaded] = file and fingerprint(file:read("*a") or "") or "";
+        if file then file:close(); end
+    end
+    return module_hashes[loaded];
+end
+
+--- Lists the modules that the configuration names and that have loaded. Prosody loads others only when they are needed.
+---@return string
+local function list_modules()
+    local words = set.new();
+    for host, session in pairs(prosody.hosts) do
+        local context = module:context(host);
+        local names = context:get_option_inherited_set("modules_enabled", {});
+        names:add(context:get_option_string("component_module", ""));
+        names:add("auth_" .. context:get_option_string("authentication", ""));
+
+        for name in names do
+            local loaded = session.modules[name];
+            if loaded and not name:match("^roompin") then words:add(name .. ":" .. hash_module(loaded)); end
+        end
+    end
+
+    local list = {};
+    for word in words do table.insert(list, word); end
+    table.sort(list);
+    return table.concat(list, " ");
+end
+
 ---@return table
 local function read_configuration()
     local site = module:context(domain);
@@ -290,7 +329,13 @@ local function read_configuration()
         end
     end
 
-    return { authentication = authentication, settings = settings, flags = flags, expires = now() + SETTINGS_INTERVAL };
+    return {
+        authentication = authentication,
+        settings = settings,
+        modules = list_modules(),
+        flags = flags,
+        expires = now() + SETTINGS_INTERVAL,
+    };
 end
 
 --- Returns the shard's health. Call it once per second.
@@ -318,6 +363,7 @@ function health.check()
         muc = module.host,
         authentication = configuration.authentication,
         settings = configuration.settings,
+        modules = configuration.modules,
         flags = configuration.flags,
     };
 end

@@ -665,7 +665,7 @@ apiVersion: apps/v1
 kind: Deployment
 metadata:
   annotations:
-    apps.jit.si/signalling-revision: 5af331a49203b0f7-f21304fa68a7302a
+    apps.jit.si/signalling-revision: 5af331a49203b0f7-da7288009429dcae
   labels:
     app.kubernetes.io/component: jicofo
     app.kubernetes.io/instance: jitsi-sample-0
@@ -705,7 +705,7 @@ spec:
         app.kubernetes.io/part-of: jitsi
         apps.jit.si/jitsi: jitsi-sample
         apps.jit.si/shard: jitsi-sample-0
-        apps.jit.si/signalling: 5af331a49203b0f7-f21304fa68a7302a
+        apps.jit.si/signalling: 5af331a49203b0f7-da7288009429dcae
     spec:
       affinity:
         podAffinity:
@@ -725,7 +725,7 @@ spec:
                 - key: apps.jit.si/signalling
                   operator: In
                   values:
-                  - 5af331a49203b0f7-f21304fa68a7302a
+                  - 5af331a49203b0f7-da7288009429dcae
               topologyKey: kubernetes.io/hostname
             weight: 100
         podAntiAffinity:
@@ -774,7 +774,7 @@ spec:
                 - key: apps.jit.si/signalling
                   operator: In
                   values:
-                  - 5af331a49203b0f7-f21304fa68a7302a
+                  - 5af331a49203b0f7-da7288009429dcae
               topologyKey: kubernetes.io/hostname
             weight: 10
           - podAffinityTerm:
@@ -791,7 +791,7 @@ spec:
                 - key: apps.jit.si/signalling
                   operator: In
                   values:
-                  - 5af331a49203b0f7-f21304fa68a7302a
+                  - 5af331a49203b0f7-da7288009429dcae
               topologyKey: topology.kubernetes.io/zone
             weight: 5
       automountServiceAccountToken: false
@@ -926,7 +926,7 @@ spec:
         app.kubernetes.io/part-of: jitsi
         apps.jit.si/jitsi: jitsi-sample
         apps.jit.si/shard: jitsi-sample-0
-        apps.jit.si/signalling: 5af331a49203b0f7-f21304fa68a7302a
+        apps.jit.si/signalling: 5af331a49203b0f7-da7288009429dcae
     spec:
       affinity:
         podAffinity:
@@ -946,7 +946,7 @@ spec:
                 - key: apps.jit.si/signalling
                   operator: In
                   values:
-                  - 5af331a49203b0f7-f21304fa68a7302a
+                  - 5af331a49203b0f7-da7288009429dcae
               topologyKey: kubernetes.io/hostname
             weight: 100
         podAntiAffinity:
@@ -995,7 +995,7 @@ spec:
                 - key: apps.jit.si/signalling
                   operator: In
                   values:
-                  - 5af331a49203b0f7-f21304fa68a7302a
+                  - 5af331a49203b0f7-da7288009429dcae
               topologyKey: kubernetes.io/hostname
             weight: 10
           - podAffinityTerm:
@@ -1012,7 +1012,7 @@ spec:
                 - key: apps.jit.si/signalling
                   operator: In
                   values:
-                  - 5af331a49203b0f7-f21304fa68a7302a
+                  - 5af331a49203b0f7-da7288009429dcae
               topologyKey: topology.kubernetes.io/zone
             weight: 5
       automountServiceAccountToken: false
@@ -3324,7 +3324,7 @@ spec:
             - key: apps.jit.si/signalling
               operator: In
               values:
-              - 5af331a49203b0f7-f21304fa68a7302a
+              - 5af331a49203b0f7-da7288009429dcae
           topologyKey: kubernetes.io/hostname
         weight: 20
     podAntiAffinity:
@@ -3569,7 +3569,7 @@ spec:
             - key: apps.jit.si/signalling
               operator: In
               values:
-              - 5af331a49203b0f7-f21304fa68a7302a
+              - 5af331a49203b0f7-da7288009429dcae
           topologyKey: kubernetes.io/hostname
         weight: 20
     podAntiAffinity:
@@ -4226,7 +4226,7 @@ apiVersion: apps/v1
 kind: StatefulSet
 metadata:
   annotations:
-    apps.jit.si/signalling-revision: 5af331a49203b0f7-f21304fa68a7302a
+    apps.jit.si/signalling-revision: 5af331a49203b0f7-da7288009429dcae
   labels:
     app.kubernetes.io/component: prosody
     app.kubernetes.io/instance: jitsi-sample-0
@@ -4255,7 +4255,7 @@ spec:
     metadata:
       annotations:
         apps.jit.si/env-checksum: 29b749e20ec657bb
-        apps.jit.si/module-checksum: 4d77e3f455bdd6b6
+        apps.jit.si/module-checksum: 9cb402b88a83c73c
         cluster-autoscaler.kubernetes.io/safe-to-evict: "false"
         karpenter.sh/do-not-disrupt: "true"
       labels:
@@ -4266,7 +4266,7 @@ spec:
         app.kubernetes.io/part-of: jitsi
         apps.jit.si/jitsi: jitsi-sample
         apps.jit.si/shard: jitsi-sample-0
-        apps.jit.si/signalling: 5af331a49203b0f7-f21304fa68a7302a
+        apps.jit.si/signalling: 5af331a49203b0f7-da7288009429dcae
     spec:
       affinity:
         podAffinity:
@@ -4286,7 +4286,7 @@ spec:
                 - key: apps.jit.si/signalling
                   operator: In
                   values:
-                  - 5af331a49203b0f7-f21304fa68a7302a
+                  - 5af331a49203b0f7-da7288009429dcae
               topologyKey: kubernetes.io/hostname
             weight: 100
         podAntiAffinity:
@@ -4335,7 +4335,7 @@ spec:
                 - key: apps.jit.si/signalling
                   operator: In
                   values:
-                  - 5af331a49203b0f7-f21304fa68a7302a
+                  - 5af331a49203b0f7-da7288009429dcae
               topologyKey: kubernetes.io/hostname
             weight: 10
           - podAffinityTerm:
@@ -4352,7 +4352,7 @@ spec:
                 - key: apps.jit.si/signalling
                   operator: In
                   values:
-                  - 5af331a49203b0f7-f21304fa68a7302a
+                  - 5af331a49203b0f7-da7288009429dcae
               topologyKey: topology.kubernetes.io/zone
             weight: 5
       automountServiceAccountToken: false

@@ -25,6 +25,9 @@ pub trait MeetingHooks: Send + Sync {
     /// Returns the domains of the shards' conference components, as far as they are known.
     fn muc_domains(&self) -> Vec<String>;
 
+    /// Returns the only shards that may serve a script with this `?v=` number, or none if any may.
+    fn shards_of_release<'a>(&'a self, number: &'a [u8]) -> BoxFuture<'a, Vec<ShardName>>;
+
     /// Returns whether a new telephone call must be refused, because the room may have lost its protection.
     fn refuses_call(&self, room: RoomKey, shard: &ShardName) -> bool;
 

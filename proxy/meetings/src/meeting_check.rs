@@ -14,7 +14,9 @@ mod fault;
 mod inspector;
 mod observation;
 mod obstacle;
+mod pairing;
 mod rejoin;
+mod release;
 mod site_config;
 mod survey;
 mod upgrade;
@@ -45,6 +47,7 @@ pub use self::{
     fault::{Fault, LOOP_CURE},
     observation::Access,
     obstacle::Obstacle,
+    pairing::{Pairing, PairingFinding},
     rejoin::RejoinPolicy,
     site_config::SiteConfig,
     survey::{Survey, SurveyError},

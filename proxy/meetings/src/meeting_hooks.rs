@@ -30,6 +30,10 @@ impl MeetingHooks for Meetings {
         self.check.rejoin().muc_domains.iter().cloned().collect()
     }
 
+    fn shards_of_release<'a>(&'a self, number: &'a [u8]) -> BoxFuture<'a, Vec<ShardName>> {
+        Box::pin(self.check.shards_of_release(number))
+    }
+
     fn refuses_call(&self, room: RoomKey, shard: &ShardName) -> bool {
         self.modules.refuses_call(room, shard)
     }

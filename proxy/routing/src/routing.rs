@@ -168,6 +168,21 @@ impl Routed {
         self.shards.get(self.shard)
     }
 
+    /// Restricts a request without a room to these shards. Returns false if all of them are down.
+    pub fn bind_to_one_of(&mut self, names: &[ShardName]) -> bool {
+        let named = names.iter().filter_map(|name| self.shards.by_name(name.as_str()));
+        let usable: Vec<_> = named.filter(|shard| shard.can_carry_calls()).map(|shard| shard.id).collect();
+        if usable.is_empty() {
+            return false;
+        }
+
+        if !usable.contains(&self.shard) {
+            self.shard = usable[rand::random_range(0..usable.len())];
+        }
+        self.is_bound = true;
+        true
+    }
+
     pub fn key(&self) -> Option<RoomKey> {
         self.room.as_ref().map(|(key, _)| *key)
     }

@@ -3,6 +3,7 @@
 mod audit;
 mod benchmark;
 mod busy;
+mod differences;
 mod failover;
 mod init;
 mod joins;

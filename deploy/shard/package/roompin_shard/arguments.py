@@ -29,7 +29,8 @@ steps that --skip accepts:
   turn-tls        stop if that would break TURN over TLS
   rejoin          hide the shard's name, which would make moved clients reload
   jigasi          send incoming telephone calls through the proxy
-  xmpp-clients    stop if a service here reaches Prosody by the site's domain"""
+  xmpp-clients    stop if a service here reaches Prosody by the site's domain
+  follow          copy the first machine's changes to the second"""
 _EXAMPLE = """\
 examples:
   sudo roompin-shard setup --restart
@@ -81,7 +82,9 @@ def create_parser() -> argparse.ArgumentParser:
         allow_abbrev=False,
     )
     join.add_argument("file", help="the file that `invite` has written, or - for standard input")
+    join.add_argument("--delete", action="store_true", help="delete the file afterwards")
 
+    subparsers.add_parser("follow", help="keep the second machine equal to the first; a service runs this")
     subparsers.add_parser("copy-certificates")
     subparsers.add_parser("list-scripts", help="print the path of each config.js")
 

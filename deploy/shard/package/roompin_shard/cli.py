@@ -1,7 +1,6 @@
 """Runs the selected command, and reports errors."""
 
 import argparse
-import fcntl
 import getpass
 import io
 import os
@@ -16,11 +15,9 @@ from .pairing import commands as pairing
 from .problem import Problem, Refusal
 from .shard import Shard
 from .state import State
-from .steps import module
+from .steps import module, renewal
 
 MAX_INVITATION_BYTES = 256 << 20
-
-_LOCK = "/run/roompin-shard.lock"
 
 
 def main() -> int:
@@ -66,12 +63,14 @@ def _run(arguments: argparse.Namespace) -> None:
         sys.stdout.writelines(f"{path}\n" for path in Shard(Options()).config_scripts)
         return
 
-    with open(_LOCK, "w", opener=lambda path, flags: os.open(path, flags, 0o600)) as lock:
-        try:
-            fcntl.flock(lock, fcntl.LOCK_EX | fcntl.LOCK_NB)
-        except BlockingIOError as error:
-            raise Problem("Another roompin-shard is running.") from error
+    if arguments.command == "follow":
+        # The other commands start faster without the service's libraries.
+        from .pairing import service
 
+        service.run()
+        return
+
+    with state.lock():
         stored = state.load()
         mode = commands.Mode(arguments.dry_run, arguments.restart)
         if arguments.command == "undo":
@@ -81,6 +80,8 @@ def _run(arguments: argparse.Namespace) -> None:
         elif arguments.command == "join":
             with sys.stdin.buffer if arguments.file == "-" else open(arguments.file, "rb") as file:
                 pairing.join(stored, file.read(MAX_INVITATION_BYTES), mode)
+            if arguments.delete and not mode.dry_run and arguments.file != "-":
+                os.unlink(arguments.file)
         else:
             _setup(stored, arguments, replace(mode, use_conf_avail=arguments.use_conf_avail))
 
@@ -114,6 +115,8 @@ def _use_local_proxy(shard: Shard, arguments: argparse.Namespace) -> None:
 
     chosen.name = proxy_config.ProxyConfig(shard).shard_name
     chosen.domain = shard.domain.lower()
+    if arguments.alone and chosen.local and chosen.local.is_copy:
+        renewal.report_missing(shard)
     chosen.use_local_proxy(LocalProxy() if arguments.alone or not chosen.local else chosen.local)
 
 

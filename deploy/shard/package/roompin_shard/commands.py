@@ -6,7 +6,7 @@ from contextlib import nullcontext, suppress
 from dataclasses import dataclass, field
 from pathlib import Path
 
-from . import files, old_layout, report, services
+from . import files, old_layout, report, services, system
 from .files import Change
 from .problem import Problem, Refusal
 from .shard import Shard
@@ -129,7 +129,8 @@ def _replace_earlier_run(shard: Shard, state: State) -> None:
 
 
 def _commit_setup(changes: list[Change], state: State, key: Path, activate: Callable[[], None]) -> None:
-    with_nginx = any(change.service == services.NGINX for change in changes)
+    # `join` has already copied files that nginx must accept.
+    with_nginx = bool(state.options.local) or any(change.service == services.NGINX for change in changes)
     # The repair of the link may replace a file that Prosody rejects.
     repairs_link = any(isinstance(change.after, files.Link) for change in changes)
     if not repairs_link and (error := services.validation_error(with_nginx=with_nginx)):
@@ -143,8 +144,16 @@ def _commit_setup(changes: list[Change], state: State, key: Path, activate: Call
                 f"Prosody cannot read {key}. Give the file the group prosody and the mode 640, and let that group "
                 f"enter its directory."
             )
+        if state.options.local and (error := services.proxy_error()):
+            raise Problem(error)
         activate()
 
+    commit_with_state(state, changes, validate)
+    if state.options.peer:
+        system.run("systemctl", "start", "--no-block", "roompin-follow")
+
+
+def commit_with_state(state: State, changes: list[Change], validate: Callable[[], None]) -> None:
     # The state is written first, so that `undo` also works after a power failure in the middle.
     stored = Change(STATE_FILE, files.read(STATE_FILE), state.to_file())
     STATE_FILE.parent.mkdir(mode=0o700, exist_ok=True)

@@ -113,9 +113,23 @@ def commit(changes: list[Change], validate: Callable[[], None]) -> None:
 
 def _write_change(change: Change) -> None:
     try:
+        if change.after:
+            _create_directory(change.path.parent, change.after)
         write(change.path, change.after)
     except OSError as error:
         raise Problem(f"Cannot write {change.path}: {error.strerror}.") from error
+
+
+def _create_directory(path: Path, content: Entry) -> None:
+    """Creates a directory and its parents for the owner of a file. Prosody must be able to add accounts."""
+    if path.exists():
+        return
+
+    _create_directory(path.parent, content)
+    path.mkdir()
+    path.chmod(0o755)
+    if isinstance(content, File):
+        os.chown(path, content.uid, content.gid)
 
 
 class RollbackFailed(Exception):

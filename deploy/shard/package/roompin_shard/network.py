@@ -1,13 +1,18 @@
-"""This machine's addresses and sockets."""
+"""This machine's addresses and sockets, and requests to a site."""
 
+import http.client
 import ipaddress
 import re
 import socket
-from dataclasses import dataclass
+import ssl
+from dataclasses import dataclass, field
+from email.message import Message
 
 from . import system
 
 LOOPBACK_HOSTS = ("127.0.0.1", "localhost", "::1", "[::1]")
+REQUEST_TIMEOUT = 5
+MAX_BODY_BYTES = 256 << 20
 
 # A line of `ss`: two queues, the local address, the peer's address, and the processes.
 _SOCKET = re.compile(r'^\d+ +\d+ +\S+ +\[?(?:::ffff:)?(\S+?)\]?:[\d*]+(?: +users:\(\("(.*?)"| *$)', re.MULTILINE)
@@ -26,6 +31,33 @@ _PRIVATE_NETWORKS = (
 class Socket:
     peer: str
     program: str
+
+
+@dataclass(frozen=True)
+class Response:
+    # 0 if there was no response.
+    status: int = 0
+    headers: Message = field(default_factory=Message)
+    body: bytes = b""
+
+
+def get(address: str, port: int, domain: str, path: str, entity_tag: str = "") -> Response:
+    """Requests a path over TLS, without verifying the certificate."""
+    context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
+    context.check_hostname = False
+    context.verify_mode = ssl.CERT_NONE
+
+    connection = http.client.HTTPConnection(domain)
+    try:
+        plain = socket.create_connection((address, port), REQUEST_TIMEOUT)
+        connection.sock = context.wrap_socket(plain, server_hostname=domain)
+        connection.request("GET", path, headers={"If-None-Match": entity_tag} if entity_tag else {})
+        response = connection.getresponse()
+        return Response(response.status, response.headers, response.read(MAX_BODY_BYTES))
+    except (OSError, http.client.HTTPException):
+        return Response()
+    finally:
+        connection.close()
 
 
 def interface_addresses() -> list[str]:

@@ -18,7 +18,9 @@ STEPS = (
     "rejoin",
     "jigasi",
     "xmpp-clients",
+    "follow",
 )
+FOLLOW = STEPS[-1]
 # The value that empties a remembered list.
 NONE = "none"
 

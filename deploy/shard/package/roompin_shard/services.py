@@ -32,6 +32,15 @@ def validation_error(*, with_nginx: bool) -> str | None:
     return None
 
 
+def proxy_error() -> str | None:
+    result = system.run(PROXY, "check", "--config", "/etc/roompin/roompin.yaml")
+    return None if result.succeeded else f"The proxy rejects its configuration:\n{result.output}"
+
+
+def is_running(unit: str) -> bool:
+    return system.run("systemctl", "is-active", unit).succeeded
+
+
 def prosody_can_read(path: Path) -> bool:
     return system.run(*_AS_PROSODY, "test", "-r", str(path)).succeeded
 

@@ -28,6 +28,8 @@ class Shard:
         self.notes: list[str] = []
         self._own_nginx_lines: list[str] = []
         self.site_lines: list[str] = []
+        # The scripts that `join` has just replaced, with the edits of the earlier `setup`.
+        self.replaced_text = ""
 
     @cached_property
     def config_scripts(self) -> list[Path]:

@@ -1,6 +1,10 @@
 """What `setup` remembers for a later run and for `undo`."""
 
+import fcntl
 import json
+import os
+from collections.abc import Iterator
+from contextlib import contextmanager
 from dataclasses import asdict, dataclass, field
 from pathlib import Path
 
@@ -10,6 +14,7 @@ from .options import LocalProxy, Options
 from .problem import Problem
 
 STATE_FILE = Path("/var/lib/roompin-shard/state.json")
+LOCK_FILE = Path("/run/roompin-shard.lock")
 
 
 @dataclass
@@ -28,6 +33,11 @@ class State:
     key: InstalledKey | None = None
     # The Unix time at which each service's configuration was last changed.
     changed_at: dict[str, float] = field(default_factory=dict)
+    # The key of what the first machine sends. Unlike the proxy's keys, only root can read it.
+    pair_key: str = field(default="", repr=False)
+    # On the second machine: the latest version of the first that it has, and the digest of each file as it arrived.
+    version: str = ""
+    received: dict[str, str] = field(default_factory=dict)
 
     def to_file(self) -> File:
         stored = asdict(self)
@@ -35,6 +45,14 @@ class State:
             # Version 0.2.0 refuses unknown options.
             del stored["options"]["local"]
         return File(json.dumps(stored, indent=2, sort_keys=True) + "\n", 0o600)
+
+
+@contextmanager
+def lock() -> Iterator[None]:
+    """Waits until no other command, and no update of the service, is running."""
+    with open(LOCK_FILE, "w", opener=lambda path, flags: os.open(path, flags, 0o600)) as file:
+        fcntl.flock(file, fcntl.LOCK_EX)
+        yield
 
 
 def load() -> State:
@@ -45,6 +63,8 @@ def load() -> State:
     try:
         stored = json.loads(text)
         state = State(Options(**stored["options"]), stored["edited_paths"], None, stored["changed_at"])
+        state.pair_key = stored.get("pair_key", "")
+        state.version, state.received = stored.get("version", ""), stored.get("received", {})
         if local := stored["options"].get("local"):
             state.options.local = LocalProxy(**local)
         if key := stored["key"]:

@@ -1,19 +1,15 @@
 """Puts a local proxy into service or takes it out, and switches back if the site does not respond."""
 
-import http.client
-import socket
-import ssl
 import time
 from collections.abc import Iterator
 from contextlib import contextmanager
 
-from . import system
+from . import network, system
 from .problem import Problem, Refusal
-from .services import NGINX, PROXY
+from .services import NGINX, PROXY, is_running
 
 # Seconds. The proxy serves a shard only after its Jicofo and bridge have started.
 SITE_TIMEOUT = 90
-REQUEST_TIMEOUT = 5
 # The command that reloads nginx does not wait for the result.
 NGINX_RELOAD_TIME = 1
 
@@ -23,17 +19,13 @@ _PATHS = ("/config.js", "/http-bind")
 class Switch:
     def __init__(self, domain: str) -> None:
         self._domain = domain
-        self._had_proxy = system.run("systemctl", "is-active", PROXY).succeeded
+        self._had_proxy = is_running(PROXY)
         self._statuses = {path: self._status(path, through_proxy=False) for path in _PATHS}
         # The services that have loaded the new files.
         self.units: list[str] = []
 
     def to_proxy(self, outdated: list[str]) -> None:
         """Loads the new files into these services, and starts the proxy unless it runs."""
-        result = system.run(PROXY, "check", "--config", "/etc/roompin/roompin.yaml")
-        if not result.succeeded:
-            raise Problem(f"The proxy rejects its configuration:\n{result.output}")
-
         self.units = outdated if self._had_proxy else list(dict.fromkeys([*outdated, NGINX, PROXY]))
         self._switch(with_proxy=True)
 
@@ -83,22 +75,9 @@ class Switch:
 
     def _status(self, path: str, *, through_proxy: bool) -> int:
         """Requests a path from this machine's port 443. Returns 0 if there is no response, or it bypassed the proxy."""
-        context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
-        context.check_hostname = False
-        context.verify_mode = ssl.CERT_NONE
-
-        connection = http.client.HTTPConnection(self._domain)
-        try:
-            plain = socket.create_connection(("127.0.0.1", 443), REQUEST_TIMEOUT)
-            connection.sock = context.wrap_socket(plain, server_hostname=self._domain)
-            connection.request("GET", path)
-            response = connection.getresponse()
-            is_bypassed = through_proxy and response.status == 200 and not response.getheader("X-Jitsi-Shard")
-            return 0 if is_bypassed else response.status
-        except (OSError, http.client.HTTPException):
-            return 0
-        finally:
-            connection.close()
+        response = network.get("127.0.0.1", 443, self._domain, path)
+        is_bypassed = through_proxy and response.status == 200 and "X-Jitsi-Shard" not in response.headers
+        return 0 if is_bypassed else response.status
 
 
 def _systemctl(*arguments: str) -> None:

@@ -3,6 +3,7 @@
 import os
 import signal
 from dataclasses import replace
+from pathlib import Path
 from unittest.mock import patch
 
 from roompin_shard import files, options, report
@@ -66,7 +67,7 @@ class Transaction(ShardTest):
         def reject():
             raise Problem("rejected")
 
-        unwritable = Change(self.etc / "missing/file", None, File(""))
+        unwritable = Change(Path("/proc/file"), None, File(""))
         outdated = Change(self.etc / PROSODY, File("earlier"), File(""))
         for last, message in [([], "rejected"), ([unwritable], "Cannot write"), ([outdated], "Another program")]:
             changes = self.changes()

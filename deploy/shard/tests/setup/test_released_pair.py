@@ -15,7 +15,8 @@ from pathlib import Path
 from unittest.mock import patch
 
 from roompin_shard import cli, commands, network, state, switch, system
-from roompin_shard.pairing import site_files
+from roompin_shard.formats import prosody
+from roompin_shard.pairing import own_files, site_files
 from roompin_shard.shard import Shard
 from roompin_shard.steps import link, module, renewal
 from roompin_shard.switch import Switch
@@ -35,7 +36,10 @@ class PairTest(unittest.TestCase):
         self.root, self.invitation = directory / "root", directory / "invitation.tgz"
         self.address = self.version = ""
 
-        def run(program, *_):
+        self.commands = []
+
+        def run(program, *arguments):
+            self.commands.append((program, *arguments))
             return system.Result(True, f"installed {self.version}" if program == "dpkg-query" else "")
 
         for owner, name, value in [
@@ -45,7 +49,10 @@ class PairTest(unittest.TestCase):
             (site_files, "PROSODY_DATA", self.root / "var/lib/prosody"),
             (link, "BACKUPS", self.root / "var/backups"),
             (renewal, "ACME_SH_HOMES", ()),
-            (cli, "_LOCK", directory / "lock"),
+            (state, "LOCK_FILE", directory / "lock"),
+            (site_files, "WEB_ROOT", self.root / "usr/share/jitsi-meet"),
+            (own_files, "DPKG_INFO", self.root / "var/lib/dpkg/info"),
+            (prosody, "MODULE_DIRECTORIES", (self.root / "var/lib/prosody/custom_plugins",)),
             (module, "local_keys", lambda: (self.root / "etc/roompin/module.key").read_text().split()),
             (network, "interface_addresses", lambda: [self.address]),
             (network, "own_address_towards", lambda _: self.address),
@@ -69,7 +76,7 @@ class PairTest(unittest.TestCase):
         """Replaces the directory with a machine's entries: the target of each link, and the mode and lines of each file."""
         self.address = ADDRESSES[machine]
         shutil.rmtree(self.root, ignore_errors=True)
-        for name in ["etc/nginx/conf.d", "etc/roompin/nginx-certificates", "var/backups", "var/lib"]:
+        for name in ["etc/nginx/conf.d", "etc/roompin/nginx-certificates", "var/backups", "var/lib/dpkg/info"]:
             (self.root / name).mkdir(parents=True)
 
         for name, entry in entries.items():
@@ -82,13 +89,13 @@ class PairTest(unittest.TestCase):
                 path.chmod(int(entry["mode"], 8))
 
     def entries(self):
-        """Returns the entries in the form that `install` takes, without the backups, whose names contain the time."""
+        """Returns the entries in the form that `install` takes, without the backups and the site's history."""
         entries = {}
         for path in sorted(self.root.rglob("*")):
             name = str(path.relative_to(self.root))
             if path.is_symlink():
                 entries[name] = {"link": os.readlink(path).replace(str(self.root), "")}
-            elif path.is_file() and not name.startswith("var/backups"):
+            elif path.is_file() and not name.startswith(("var/backups", "var/lib/prosody/roompin-versions")):
                 lines = path.read_text().replace(str(self.root), "").split("\n")
                 entries[name] = {"mode": f"{path.stat().st_mode & 0o777:o}", "lines": lines}
         return entries
@@ -128,10 +135,11 @@ class ReleasedPair(PairTest):
                 archive.addfile(member, io.BytesIO(content))
 
     def assert_entries(self, expected):
-        """Compares all entries. The times in the state may differ."""
+        """Compares all entries. The times in the state, and what has been received, may differ."""
         sides = [self.entries(), dict(expected)]
         for side in (side for side in sides if STATE in side):
-            side[STATE] = json.loads("".join(side[STATE]["lines"])) | {"changed_at": None}
+            ignored = dict.fromkeys(["changed_at", "pair_key", "version", "received"])
+            side[STATE] = json.loads("".join(side[STATE]["lines"])) | ignored
         self.assertEqual(*sides)
 
     def convert(self, machine, entries):

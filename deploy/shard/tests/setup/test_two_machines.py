@@ -7,12 +7,20 @@ from unittest.mock import patch
 
 from roompin_shard import network, system, x509
 from roompin_shard.files import File
+from roompin_shard.formats import prosody
 from roompin_shard.options import LocalProxy
-from roompin_shard.pairing import archive, invitation, site_files
+from roompin_shard.pairing import archive, invitation, own_files, site_files
 from roompin_shard.pairing.invitation import Invitation
 from roompin_shard.problem import Problem
 from roompin_shard.shard import SITE_FILE
-from roompin_shard.steps import client_address, front, renewal, turn
+from roompin_shard.steps import (
+    bridge,
+    client_address,
+    front,
+    renewal,
+    turn,
+    xmpp_clients,
+)
 from support import GUIDE, OWN, PROSODY, SITE, ShardTest
 
 YAML = "roompin/roompin.yaml"
@@ -29,6 +37,8 @@ class MachineTest(ShardTest):
 
         self.sockets = self.enterContext(patch.object(network, "sockets", return_value=[]))
         self.enterContext(patch.object(site_files, "PROSODY_DATA", self.etc / "data"))
+        self.enterContext(patch.object(own_files, "DPKG_INFO", self.etc))
+        self.enterContext(patch.object(prosody, "MODULE_DIRECTORIES", ()))
 
     def shard(self, **options):
         return super().shard(**{"proxies": ["127.0.0.1"], "local": LocalProxy(), **options})
@@ -62,6 +72,15 @@ class Front(MachineTest):
         self.assertNotIn(SITE_FILE, self.plan(client_address))
         self.assertIn("default $remote_addr;", self.plan(front)[OWN])
 
+    def test_bridge_on_its_own_machine_needs_a_common_password_but_no_other_name(self):
+        self.replace(SITE, "default-id", "jvb2")
+        self.plan(bridge, local=PAIRED)
+        self.assertEqual(self.notes, "")
+
+        self.sockets.return_value = [network.Socket("10.0.0.21", "lua")]
+        self.plan(xmpp_clients, local=PAIRED)
+        self.assertRegex(self.notes, "10.0.0.21.*same password.*#prepare-the-shards")
+
     def test_turn_keeps_the_domain(self):
         self.write("turnserver.conf", "use-auth-secret\nexternal-ip=203.0.113.5")
         self.assertEqual(self.plan(turn), {})
@@ -87,7 +106,7 @@ class Front(MachineTest):
 
 class Copy(MachineTest):
     def copy(self):
-        return site_files.for_peer(self.shard(), "shard-2")
+        return site_files.for_peer(self.shard(), "shard-2", [])
 
     def changes(self, received, **options):
         changes = site_files.changes(self.shard(**options), received)
@@ -146,13 +165,16 @@ class Copy(MachineTest):
 
     def test_invitation_fits_only_its_machine(self):
         self.replace(PROSODY, "/usr/share/jitsi-meet/prosody-plugins/", str(self.etc))
-        self.write("mod_shard_identity.lua", "")
-        offer = replace(Invitation.of(self.shard(), LocalProxy("127.0.0.1", "shard-2")), packages={})
+        self.replace(PROSODY, '"ping"', '"events"')
+        for name in ["mod_shard_identity.lua", "mod_events.lua"]:
+            self.write(name, "")
+        offer = replace(Invitation.of(self.shard(), LocalProxy("127.0.0.1", "shard-2"), [""], {}), packages={})
         self.assertEqual(list(offer.obstacles(self.shard(name="", local=None))), [])
 
-        (self.etc / "mod_shard_identity.lua").unlink()
+        for path in self.etc.glob("mod_*"):
+            path.unlink()
         offer = replace(offer, address="192.0.2.99", domain="other.test", packages={"no-such-package": "1"})
-        expected = "192.0.2.99.*its own setup.*other.test.*no-such-package.*mod_shard_identity"
+        expected = "192.0.2.99.*its own setup.*other.test.*no-such-package.*mod_events.*mod_shard_identity"
         self.assertRegex(str(list(offer.obstacles(self.shard()))), expected)
 
     def test_damaged_invitation_is_refused(self):

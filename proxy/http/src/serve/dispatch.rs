@@ -5,7 +5,7 @@ use std::{mem, net::IpAddr, sync::Arc, time::Instant};
 use common::net::is_private;
 use proxy_base::{joining::Failure, metrics::RequestOutcome};
 use proxy_routing::routing::{RequestTarget, Routed, service::Service};
-use router_core::room::Target;
+use router_core::room::{Request, Target};
 
 use super::{ConnectionHandler, requester::Requester};
 use crate::{
@@ -146,7 +146,16 @@ impl<'a, R: Requester> Steps<'a, R> {
         if self.head.websocket {
             self.await_restart(&target.target).await?;
         }
-        Ok(shared.route(target).await?)
+        let is_file = matches!(target.target, Target::File(_) | Target::Roomless);
+        let mut routed = shared.route(target).await?;
+
+        if is_file && let Some(number) = release_number(&self.request.url) {
+            let shards = shared.meetings.shards_of_release(number).await;
+            if !shards.is_empty() && !routed.bind_to_one_of(&shards) {
+                return Err(Refusal::NoShard.into());
+            }
+        }
+        Ok(routed)
     }
 
     /// Refuses what the shard must not get, buffers the body, and waits for memory and for the shard's permit.
@@ -265,4 +274,10 @@ impl<'a, R: Requester> Steps<'a, R> {
     fn is_post(&self) -> bool {
         self.request.method == b"POST"
     }
+}
+
+/// Returns the release that a page names in the URL of one of Jitsi's scripts or of its style sheet.
+fn release_number<'a>(url: &Request<'a>) -> Option<&'a [u8]> {
+    let is_versioned = url.path.ends_with(b".min.js") || url.path.ends_with(b"/all.css");
+    if is_versioned { url.query?.strip_prefix(b"v=") } else { None }
 }

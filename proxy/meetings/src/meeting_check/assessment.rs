@@ -207,6 +207,9 @@ impl Assessment {
         if let Some(suspicion) = &self.suspicion {
             return Fitness::Suspect(suspicion.clone());
         }
+        if self.seen.is_behind() {
+            return Fitness::Suspect("it may lack the other machine's latest accounts".into());
+        }
 
         match &self.seen.connection_fault {
             Some(fault @ Fault::Timeout(_)) if !self.seen.site.is_unset("websocket") => {

@@ -17,6 +17,7 @@ use router_core::{registry::MAX_SILENCE, shard::ShardName};
 use tokio::sync::Semaphore;
 
 use super::{
+    Pairing,
     application::{self, Watcher},
     audit::OpenLogin,
     client::{Failure, MAX_FILE_BYTES, TIMEOUT, Target, Web, Xmpp},
@@ -46,6 +47,8 @@ const LOGIN_INTERVAL: Duration = Duration::from_secs(300);
 
 /// The path at which `roompin-shard setup` publishes the name that it has given to the bridge.
 const BRIDGE_ID_PATH: &str = "/colibri-ws/server-id";
+/// Operators often replace this file, and the page includes most others that they edit.
+const LOGO_PATH: &str = "/images/watermark.svg";
 /// Client address that is sent in forwarding headers to test whether Prosody sees it. It is from a range reserved for
 /// documentation (RFC 5737).
 const CLIENT: &str = "192.0.2.1";
@@ -147,7 +150,9 @@ impl Inspector {
         let interval = match self.seen.faults().next() {
             Some(Fault::WebServer(_) | Fault::Stream(_) | Fault::Handshake(500..)) => MIN_INTERVAL,
             None if self.seen.is_slow() && (is_patient || self.session.is_none()) => MIN_INTERVAL,
-            None if self.seen.is_conclusive() => INTERVAL.mul_f64(rand::random_range(0.75..1.25)),
+            None if self.seen.is_conclusive() && !self.seen.is_behind() => {
+                INTERVAL.mul_f64(rand::random_range(0.75..1.25))
+            }
             _ => FAULT_INTERVAL,
         };
         self.due = Some(started + interval);
@@ -253,6 +258,15 @@ impl Inspector {
             let name =
                 body.strip_prefix(b"server-id=").and_then(|name| ShardName::new(str::from_utf8(name).ok()?).ok());
             self.seen.bridge_id = name.map(|name| name.to_string());
+        }
+
+        Pairing::update(&mut self.seen.pairing, web, target).await;
+
+        let (logo_status, logo) = web.fetch(target, Method::GET, LOGO_PATH).await.unwrap_or_default();
+        let files =
+            [("config.js", config_status, &config), ("the page", page_status, &page), ("the logo", logo_status, &logo)];
+        for (name, _, content) in files.into_iter().filter(|(_, status, _)| *status == 200) {
+            self.seen.files.insert(name.into(), format!("{:.16}", blake3::hash(content).to_hex()));
         }
 
         // If `config.js` could not be fetched, keep the previous settings, because the error may be temporary.

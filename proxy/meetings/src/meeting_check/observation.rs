@@ -1,11 +1,11 @@
 //! The results of inspecting a shard through its web server.
 
-use std::{fmt, sync::Arc, time::Instant};
+use std::{collections::BTreeMap, fmt, sync::Arc, time::Instant};
 
 use proxy_config::Login;
 use serde::{Deserialize, Serialize};
 
-use super::{Application, fault::Fault, obstacle::Obstacle, site_config::SiteConfig};
+use super::{Application, Pairing, fault::Fault, obstacle::Obstacle, site_config::SiteConfig};
 use crate::shard_module::Health;
 
 /// A shard's login method and guest access.
@@ -53,7 +53,10 @@ pub struct Observation {
     pub has_served_site: bool,
     pub application: Application,
     /// The version of the web application that the page names.
-    pub(super) version: String,
+    pub version: String,
+    /// A hash of each file that should be equal on all shards, by its name.
+    pub files: BTreeMap<String, String>,
+    pub pairing: Option<Pairing>,
     /// The bridge's `server-id`, if `roompin-shard setup` has set it.
     pub bridge_id: Option<String>,
     /// The XMPP domain that the check uses, if neither `jitsi.xmpp_domain` nor `config.js` names one.
@@ -91,6 +94,11 @@ impl Observation {
     /// as a fault of the shard, because clients can exhaust such a limit.
     pub fn is_limited(&self) -> bool {
         matches!(self.connection_fault, Some(Fault::Handshake(429 | 503)))
+    }
+
+    /// Returns whether the shard is one of a pair, and may lack the other's latest accounts.
+    pub(super) fn is_behind(&self) -> bool {
+        self.pairing.as_ref().is_some_and(|pairing| !pairing.is_current)
     }
 
     pub fn has_fetched_config(&self) -> bool {

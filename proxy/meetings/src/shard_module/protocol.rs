@@ -126,6 +126,8 @@ pub struct Health {
     flags: Protections,
     /// Hashes of the settings that must be equal on all shards, by their names.
     pub settings: BTreeMap<String, String>,
+    /// The configured modules that Prosody has loaded, as words of the form `NAME:HASH`. Empty before 0.4.0.
+    pub modules: String,
 }
 
 impl Health {

@@ -19,6 +19,8 @@ use super::{
 /// Grace period in which the shards' accounts and recorders may differ. After a change, the controller replaces shards
 /// one at a time, and an operator also changes one shard at a time.
 const CHANGE_DELAY: Duration = Duration::from_secs(60);
+const CONFIGURE_ALIKE: &str = "Configure all shards alike, because a room can open on any of them.";
+const COPY_ACCOUNTS: &str = "Copy the accounts to all shards: docs/install-debian.md#accounts-and-settings.";
 
 /// The names of shards by a value that they have in common.
 type Groups<'a> = BTreeMap<String, Vec<&'a str>>;
@@ -26,13 +28,7 @@ type Groups<'a> = BTreeMap<String, Vec<&'a str>>;
 pub(super) fn check(facts: &Facts<'_>, found: &mut Vec<Finding>) {
     // Compare only shards that are in service, because a shard that is being replaced may differ.
     let in_service = || facts.shards.iter().filter(|it| !it.shard.is_withdrawn() && it.shard.state != ShardState::Down);
-    let group = |value: &dyn Fn(&ShardFacts<'_>) -> Option<String>| {
-        let mut groups = Groups::new();
-        for (value, it) in in_service().filter_map(|it| Some((value(it)?, it))) {
-            groups.entry(value).or_default().push(it.shard.name.as_str());
-        }
-        groups
-    };
+    let group = |value: &dyn Fn(&ShardFacts<'_>) -> Option<String>| group_by(in_service(), value);
 
     let logins = group(&|it| Some(it.assessment.as_ref()?.access?.to_string()));
     let in_jicofo =
@@ -68,22 +64,18 @@ pub(super) fn check(facts: &Facts<'_>, found: &mut Vec<Finding>) {
         in_service().filter_map(ShardFacts::health).flat_map(|health| health.settings.keys()).collect();
     for name in names {
         let hashes = group(&|it| it.health()?.settings.get(name).cloned());
-        let sides: BTreeSet<_> = hashes.values().map(|shards| format!("[{}]", list(shards))).collect();
-        if sides.len() > 1 {
-            let cause = format!("the shards differ in Prosody's {name:.60}: {}", list(&Vec::from_iter(sides)));
-            let cure = match name.as_str() {
-                "accounts" => "Copy the accounts to all shards: docs/install-debian.md#accounts-and-settings.",
-                _ => "Configure all shards alike, because a room can open on any of them.",
-            };
+        let Some(cause) = describe_sides(&format!("Prosody's {name:.60}"), &hashes) else { continue };
 
-            let finding = Warning.finding("shards_differ", cause, cure).causing(Gap::SameSettings);
-            found.push(match name.as_str() {
-                "app_id" | "app_secret" => Finding { severity: Critical, ..finding },
-                "accounts" => finding.after(CHANGE_DELAY),
-                _ => finding,
-            });
-        }
+        let finding = Warning.finding("shards_differ", &cause, CONFIGURE_ALIKE).causing(Gap::SameSettings);
+        found.push(match name.as_str() {
+            "app_id" | "app_secret" => Finding { severity: Critical, ..finding },
+            // A running meeting needs no account.
+            "accounts" => Warning.finding("shards_differ", cause, COPY_ACCOUNTS).after(CHANGE_DELAY),
+            _ => finding,
+        });
     }
+
+    check_content(&in_service().collect::<Vec<_>>(), found);
 
     for drained in facts.shards.iter().filter(|it| it.shard.operator == Some(ShardState::Draining)) {
         found.extend(check_drained_login(drained, in_service()));
@@ -94,6 +86,53 @@ pub(super) fn check(facts: &Facts<'_>, found: &mut Vec<Finding>) {
         let cure = "Correct the addresses under shards, or the shard's nginx if it forwards to another's Prosody.";
         found.push(Warning.finding("configuration", format!("{} lead to the same server", list(names)), cure));
     }
+}
+
+/// Compares what the shards serve and have loaded. Shards of different releases differ in all of that.
+fn check_content(shards: &[&ShardFacts<'_>], found: &mut Vec<Finding>) {
+    let group = |value: &dyn Fn(&ShardFacts<'_>) -> Option<String>| group_by(shards.iter().copied(), value);
+
+    let releases = group(&|it| Some(it.assessment.as_ref()?.seen.version.clone()).filter(|it| !it.is_empty()));
+    if let Some(cause) = describe("the release of Jitsi's pages", &releases) {
+        let cure = "Each page gets the scripts of its own release. Finish the upgrade, so that all rooms behave alike.";
+        return found.push(Info.finding("shards_differ", cause, cure));
+    }
+    if group(&|it| Some(format!("{:?}", it.shard.labels.release))).len() > 1 {
+        return;
+    }
+
+    let modules = group(&|it| Some(it.health()?.modules.clone()).filter(|it| !it.is_empty()));
+    let is_everywhere = |word: &str| modules.keys().all(|all| all.split(' ').any(|it| it == word));
+    let differing = modules.keys().flat_map(|all| all.split(' ')).filter(|word| !is_everywhere(word));
+    let names: BTreeSet<_> = differing.filter_map(|word| word.split(':').next()).collect();
+    if let Some(cause) = describe_sides(&format!("Prosody's modules {:.300}", list(&Vec::from_iter(names))), &modules) {
+        let cure = "Install and enable the same modules on all shards, and restart Prosody and Jicofo.";
+        found.push(Warning.finding("shards_differ", cause, cure).after(CHANGE_DELAY));
+    }
+
+    // The page includes config.js. Either can differ on purpose, for example in the name of a region.
+    let of_file =
+        |name: &str| describe_sides(name, &group(&|it| it.assessment.as_ref()?.seen.files.get(name).cloned()));
+    for cause in [of_file("config.js").or_else(|| of_file("the page")), of_file("the logo")].into_iter().flatten() {
+        found.push(Info.finding("shards_differ", cause, CONFIGURE_ALIKE));
+    }
+}
+
+fn group_by<'a>(
+    shards: impl Iterator<Item = &'a ShardFacts<'a>>,
+    value: &dyn Fn(&ShardFacts<'_>) -> Option<String>,
+) -> Groups<'a> {
+    let mut groups = Groups::new();
+    for (value, it) in shards.filter_map(|it| Some((value(it)?, it))) {
+        groups.entry(value).or_default().push(it.shard.name.as_str());
+    }
+    groups
+}
+
+/// Like [`describe`], for values that are only hashes.
+fn describe_sides(what: &str, groups: &Groups<'_>) -> Option<String> {
+    let sides: BTreeSet<_> = groups.values().map(|shards| format!("[{}]", list(shards))).collect();
+    (sides.len() > 1).then(|| format!("the shards differ in {what}: {}", list(&Vec::from_iter(sides))))
 }
 
 /// Reports a difference in the login before an operator returns the shard to service.

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use proxy_config::{Jitsi, Login};
 use proxy_meetings::{
-    meeting_check::{Assessment, Fault, Obstacle, SiteConfig},
+    meeting_check::{Assessment, Fault, Obstacle, Pairing, PairingFinding, SiteConfig},
     shard_module::Health,
 };
 
@@ -21,6 +21,9 @@ const VERIFICATION_DELAY: Duration = Duration::from_secs(5);
 const SUSPICION_DELAY: Duration = Duration::from_secs(10);
 /// Grace period for the faults of a slow shard, whose Jicofo may only be catching up.
 const OVERLOAD_DELAY: Duration = Duration::from_secs(15);
+/// Grace period in which the second machine of a pair catches up after a boot.
+const CATCH_UP_DELAY: Duration = Duration::from_secs(30);
+const MAX_PAIRING_FINDINGS: usize = 20;
 const ADMIT_PROXIES: &str = "Let the proxies open /xmpp-websocket: add them to nginx's allow list, or set \
                              jitsi.credentials_file if the site has a password. The shard module can also verify the login.";
 const INSTALL_MODULE: &str = "Install the shard module: docs/moving-rooms.md#the-shard-module.";
@@ -49,10 +52,17 @@ pub(super) fn check(
     found.extend(check_bridge_id(facts));
     check_obstacle(jitsi, shard, found);
     check_coverage(facts, shard, found);
+    found.extend(shard.seen.pairing.iter().flat_map(check_pairing));
 
     if let Some(health) = facts.health() {
         check_prosody(settings, health, shard, found);
     }
+}
+
+fn check_pairing(pairing: &Pairing) -> impl Iterator<Item = Finding> {
+    let delay = if pairing.is_current { Duration::ZERO } else { CATCH_UP_DELAY };
+    let finding = move |it: &PairingFinding| Warning.finding("shards_differ", &it.cause, &it.cure).after(delay);
+    pairing.findings.iter().take(MAX_PAIRING_FINDINGS).map(finding)
 }
 
 /// Returns the cure for a fault. If the shard module has found the cause, a restart alone would not help.

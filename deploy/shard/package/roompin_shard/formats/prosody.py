@@ -10,6 +10,13 @@ from ..workspace import Source, Workspace
 from . import tokens
 from .tokens import Value
 
+# `prosodyctl install` uses the last one.
+MODULE_DIRECTORIES = (
+    Path("/usr/local/lib/prosody/modules"),
+    Path("/usr/lib/prosody/modules"),
+    Path("/var/lib/prosody/custom_plugins"),
+)
+
 
 @dataclass(frozen=True)
 class Setting:
@@ -51,10 +58,24 @@ def settings(sources: list[Source], name: str) -> list[Setting]:
     return [Setting(source, value) for source in sources for value in tokens.assignments(tokens.lua(source.text), name)]
 
 
+def module_directories(sources: list[Source]) -> list[Path]:
+    configured = [Path(path) for it in settings(sources, "plugin_paths") for path in it.value.strings()]
+    return [*configured, *MODULE_DIRECTORIES]
+
+
 def module_files(sources: list[Source], names: list[str]) -> list[Path]:
     """Returns the files and directories of those modules that are installed."""
-    directories = [path for it in settings(sources, "plugin_paths") for path in it.value.strings()]
-    directories += ["/usr/local/lib/prosody/modules", "/usr/lib/prosody/modules"]
-
-    paths = (Path(it, f"mod_{name}{suffix}") for it in directories for name in names for suffix in (".lua", ""))
+    directories = module_directories(sources)
+    paths = (it / f"mod_{name}{suffix}" for it in directories for name in names for suffix in (".lua", ""))
     return [path for path in paths if path.exists()]
+
+
+def module_names(sources: list[Source]) -> list[str]:
+    """Returns the modules that the configuration enables, or uses for a login or a component."""
+    names = [name for it in settings(sources, "modules_enabled") for name in it.value.strings()]
+    names += [f"auth_{it.value.string}" for it in settings(sources, "authentication")]
+
+    for source in sources:
+        code = [token for token in tokens.lua(source.text) if token.text not in "(),"]
+        names += [name.value for word, name in zip(code, code[2:]) if word.text == "Component" and name.is_string]
+    return names

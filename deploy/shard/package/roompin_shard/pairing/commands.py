@@ -1,20 +1,25 @@
 """The commands `invite`, for the first machine, and `join`, for the second."""
 
+import base64
 import os
 import time
+from contextlib import nullcontext
 from dataclasses import replace
 from pathlib import Path
 
-from .. import commands, files, network
+from .. import commands, files, network, services, system
 from ..commands import Mode, Outcome
 from ..files import Change, File
+from ..options import LocalProxy
 from ..problem import Problem, Refusal
 from ..proxy_config import MESH_PORT, ProxyConfig
 from ..shard import Shard
 from ..state import State
-from ..steps import link, module, renewal
+from ..steps import link, module
 from ..switch import Switch
-from . import archive, invitation, site_files
+from . import archive, history, invitation, own_files, site_files
+from .archive import Entries
+from .history import History
 from .invitation import Invitation
 
 INVITATION_FILE = "roompin-invitation.tgz"
@@ -28,6 +33,8 @@ def invite(state: State, address: str, output: Path, mode: Mode) -> None:
         raise Problem("--output needs the name of a file, because standard output shows the changes.")
     if address in network.interface_addresses():
         raise Problem(f"{address} belongs to this machine. Name the other one.")
+    if local.is_copy:
+        raise Problem(f"This machine follows {local.peer}. If that is lost, first run `roompin-shard setup --alone`.")
     if local.peer not in ("", address):
         raise Problem(f"The other machine is {local.peer}. To replace it, first run `roompin-shard setup --alone`.")
 
@@ -37,12 +44,19 @@ def invite(state: State, address: str, output: Path, mode: Mode) -> None:
     state.options.use_local_proxy(local)
 
     shard = Shard(state.options)
-    offer = Invitation.of(shard, local)
-    _refuse(list(invitation.sender_obstacles(shard, offer.sender_address)))
-    shard.workspace.put(output.absolute(), offer.pack(site_files.for_peer(shard, name)), is_secret=True)
+    offer, entries = describe_site(shard, local, dry_run=mode.dry_run)
+    _refuse(offer.differences)
+
+    if is_new or not state.pair_key:
+        state.pair_key = base64.urlsafe_b64encode(os.urandom(32)).decode()
+    offer = replace(offer, key=state.pair_key)
+
+    # The operator copies the file as the user who has run sudo.
+    file = replace(offer.pack(entries), uid=int(os.environ.get("SUDO_UID", "0")))
+    shard.workspace.put(output.absolute(), file, is_secret=True)
 
     ports = ProxyConfig(shard).ports
-    shard.notes += invitation.sender_notes(shard)
+    shard.notes += invitation.sender_notes(shard, offer)
     commands.setup(shard, state, None, mode)
     if mode.dry_run:
         return
@@ -50,40 +64,69 @@ def invite(state: State, address: str, output: Path, mode: Mode) -> None:
     if is_new:
         print(f"\nAllow TCP {MESH_PORT}, {ports.shard} and {ports.peer} between {offer.sender_address} and {address}.")
     print(
-        f"\nCopy the invitation to {address}, and run there:\n  sudo roompin-shard join {output.name}\n"
-        f"Delete both copies afterwards, because they contain the site's keys and accounts."
+        f"\nCopy the invitation to {address}, and run there:\n  sudo roompin-shard join --delete {output.name}\n"
+        f"Delete this copy too, because it contains the site's keys and accounts. Later changes arrive by themselves."
     )
+
+
+def describe_site(shard: Shard, local: LocalProxy, *, dry_run: bool = False) -> tuple[Invitation, Entries]:
+    """Returns what the second machine needs, and records it as a version of the site."""
+    path = site_files.PROSODY_DATA / "roompin-versions.json"
+    known = History.load(path)
+    packaged = own_files.packaged(shard)
+    replaced = [path for path in map(Path, known.replaced) if path in packaged]
+    entries = site_files.for_peer(shard, local.peer_name, replaced)
+    invitation.require_finished_upgrades()
+
+    known.record(entries)
+    known.replaced = sorted(map(str, entries.keys() & packaged.keys()))
+    if not dry_run and known != History.load(path):
+        files.write(path, known.to_file())
+    return Invitation.of(shard, local, known.versions, entries), entries
 
 
 def join(state: State, content: bytes, mode: Mode) -> None:
     offer, received = Invitation.unpack(content)
     before = Shard(replace(state.options, domain=offer.domain))
-    misplaced = [f"The invitation must not contain {it}." for it in received if not site_files.is_allowed(before, it)]
-    _refuse([*offer.obstacles(before), *misplaced])
+    _refuse([*offer.obstacles(before), *site_files.misplaced(before, received)])
 
+    # Other files that only this machine has, such as recordings, are reported later.
     copies = site_files.changes(before, received)
+    copies = [it for it in copies if it.after or it.path.is_relative_to(before.etc) or site_files.is_account(it.path)]
     if mode.dry_run:
         commands.finish(Outcome(copies, ["The edits of `setup` follow."], {}), mode)
         return
 
     # The first run replaces a Jitsi that is not in use yet.
     mode = replace(mode, restart=mode.restart or state.options.local is None)
-    state.options = replace(offer.options(), public_host=state.options.public_host)
-    state.changed_at |= commands.changed_now(copies)
-    copies = _backup(copies) + copies
-    for copy in copies:
-        _create_directory(copy.path.parent, copy.after)
+    state.options = offer.options(state.options.public_host)
+    state.pair_key, state.version, state.received = offer.key, offer.versions[-1], history.digests(received)
+    commands.finish(install(state, _backup(copies) + copies, mode, is_unattended=False), mode)
 
-    shard, switch = Shard(state.options), Switch(offer.domain)
+
+def install(state: State, copies: list[Change], mode: Mode, *, is_unattended: bool) -> Outcome:
+    """Writes the other machine's files and repeats the edits of `setup`, or changes nothing."""
+    state.changed_at |= commands.changed_now(copies)
+    shard = Shard(state.options)
+    scripts = [copy.before for copy in copies if copy.path.suffix == ".js"]
+    shard.replaced_text = "".join(script.text for script in scripts if isinstance(script, File))
+
+    # A switch would start a service that the operator has stopped.
+    may_switch = not is_unattended or services.is_running(services.NGINX) and services.is_running(services.PROXY)
+    switch = Switch(state.options.domain) if may_switch else None
+
     outcomes = []
 
     def set_up() -> None:
-        renewal.report_missing(shard)
         outcomes.append(commands.apply(shard, state, module.local_keys(), mode, switch, copies))
 
-    with switch.reverting():
+    with switch.reverting() if switch else nullcontext():
         commands.commit(copies, set_up)
-    commands.finish(outcomes[0], mode)
+
+    # This loads a new certificate, and interrupts no call.
+    if any(copy.path.is_relative_to(shard.etc / "coturn/certs") for copy in copies):
+        system.run("systemctl", "kill", "--signal", "USR2", services.COTURN)
+    return outcomes[0]
 
 
 def _refuse(obstacles: list[str]) -> None:
@@ -95,15 +138,3 @@ def _backup(changes: list[Change]) -> list[Change]:
     replaced = {change.path: change.before for change in changes if change.before}
     path = link.BACKUPS / f"roompin-join-{time.time_ns()}.tgz"
     return [Change(path, None, archive.pack(replaced), is_secret=True)] if replaced else []
-
-
-def _create_directory(path: Path, content: files.Entry) -> None:
-    """Creates a directory and its parents for the owner of a file. Prosody must be able to add accounts."""
-    if path.exists():
-        return
-
-    _create_directory(path.parent, content)
-    path.mkdir()
-    path.chmod(0o755)
-    if isinstance(content, File):
-        os.chown(path, content.uid, content.gid)

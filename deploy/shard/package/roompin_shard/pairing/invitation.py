@@ -3,7 +3,7 @@
 import json
 import re
 from collections.abc import Iterator
-from dataclasses import asdict, dataclass
+from dataclasses import asdict, dataclass, field
 from pathlib import Path
 
 from .. import network, options, system
@@ -37,20 +37,34 @@ class Invitation:
     # The versions of the packages, and the files of the Prosody modules, that the site needs.
     packages: dict[str, str]
     modules: list[str]
+    # Version 0.3.0 sent none of the following.
+    key: str = field(default="", repr=False)
+    # The site's versions up to this one.
+    versions: list[str] = field(default_factory=lambda: [""])
+    # The digest of each file that is not copied.
+    uncopied: dict[str, str] = field(default_factory=dict)
+    # The settings that would mean something else on the other machine.
+    differences: list[str] = field(default_factory=list)
 
     @staticmethod
-    def of(shard: Shard, local: LocalProxy) -> "Invitation":
+    def of(shard: Shard, local: LocalProxy, versions: list[str], entries: Entries) -> "Invitation":
+        own_address = network.own_address_towards(local.peer)
+        # Prosody starts without a module that is missing, even if that module protects meetings.
+        modules = prosody.module_files(shard.prosody, prosody.module_names(shard.prosody))
         packages = [name for name in _PACKAGES if name != "coturn" or site_files.has_coturn(shard)]
         return Invitation(
             domain=shard.domain.lower(),
             name=local.peer_name,
             address=local.peer,
             sender_name=shard.options.name,
-            sender_address=network.own_address_towards(local.peer),
+            sender_address=own_address,
             load_balancers=shard.options.load_balancers,
             skipped=shard.options.skipped,
             packages={name: version for name in packages if (version := _installed_version(name))},
-            modules=_module_files(shard),
+            modules=sorted({str(it) for it in modules if not any(path.is_relative_to(it) for path in entries)}),
+            versions=versions,
+            uncopied=site_files.uncopied(shard),
+            differences=list(sender_obstacles(shard, own_address)),
         )
 
     def pack(self, entries: Entries) -> File:
@@ -67,8 +81,11 @@ class Invitation:
             raise Problem("The file is not an invitation from this version of roompin-shard.") from error
         return invitation, entries
 
-    def options(self) -> Options:
-        chosen = Options(options.shard_name(self.name), domain=options.host(self.domain), skipped=self.skipped)
+    def options(self, public_host: str = "") -> Options:
+        # The first machine says each time whether files are to be copied.
+        skipped = [step for step in self.skipped if step != options.FOLLOW]
+        chosen = Options(options.shard_name(self.name), domain=options.host(self.domain), skipped=skipped)
+        chosen.public_host = public_host
         chosen.load_balancers = [options.network(address) for address in self.load_balancers]
 
         sender = options.peer_address(self.sender_address)
@@ -120,8 +137,12 @@ def sender_obstacles(shard: Shard, own_address: str) -> Iterator[str]:
                 )
 
 
-def sender_notes(shard: Shard) -> Iterator[str]:
+def sender_notes(shard: Shard, offer: Invitation) -> Iterator[str]:
     """Yields what the operator has to set up on the other machine."""
+    if offer.uncopied:
+        directories = ", ".join(sorted({str(Path(path).parent) for path in offer.uncopied})[:10])
+        yield f"Files in {directories} are not copied. Copy them yourself, or move them below {site_files.WEB_ROOT}."
+
     logins = [it for it in prosody.settings(shard.prosody, "authentication") if it.value.string not in _COPIED_LOGINS]
     databases = [it for it in prosody.settings(shard.prosody, "storage") if it.value.string == "sql"]
     for setting in logins + databases:
@@ -137,14 +158,18 @@ def _authority(url: str) -> str:
     return re.split(r"[/ $]", url.partition("://")[2] or url)[0]
 
 
+def require_finished_upgrades() -> None:
+    """Until dpkg has finished, a package's new files look like the operator's."""
+    for package in ("jitsi-meet-web", "jitsi-meet-prosody", "prosody", "roompin-shard"):
+        if _package_state(package)[0] in ("half-installed", "unpacked", "half-configured"):
+            raise Problem(f"The installation of {package} has not finished. Wait for it, or run `dpkg --configure -a`.")
+
+
 def _installed_version(package: str) -> str:
+    status, version = _package_state(package)
+    return version if status in ("installed", "triggers-pending", "triggers-awaited") else ""
+
+
+def _package_state(package: str) -> tuple[str, str]:
     output = system.run("dpkg-query", "--show", "--showformat=${db:Status-Status} ${Version}", package).output
-    status, _, version = output.partition(" ")
-    return version if status == "installed" else ""
-
-
-def _module_files(shard: Shard) -> list[str]:
-    """Prosody starts without a module that is missing, even if that module protects meetings."""
-    names = [name for it in prosody.settings(shard.prosody, "modules_enabled") for name in it.value.strings()]
-    names += [f"auth_{it.value.string}" for it in prosody.settings(shard.prosody, "authentication")]
-    return sorted({str(path) for path in prosody.module_files(shard.prosody, names)})
+    return output.partition(" ")[::2]

@@ -1,19 +1,25 @@
 """The files that must be equal on both machines. The bridge keeps its own, which contain its address and name."""
 
+import os
 import re
 from collections.abc import Iterator
 from dataclasses import replace
+from itertools import accumulate
 from pathlib import Path
 
 from .. import files, marks, proxy_config, services, system, x509
-from ..files import Change, File
+from ..files import Change, File, Link
+from ..formats import prosody
 from ..proxy_config import ProxyConfig
 from ..shard import Shard
 from ..steps import turn
 from ..workspace import Source
+from . import own_files
 from .archive import Entries
 
 PROSODY_DATA = Path("/var/lib/prosody")
+WEB_ROOT = Path("/usr/share/jitsi-meet")
+MAX_OWN_BYTES = 100 << 20
 
 _COTURN_ADDRESS = re.compile(r"^[ \t]*(?:external-ip|listening-ip|relay-ip|\w+-device)\b.*\n?", re.MULTILINE)
 # The service that reads the files below each path in /etc.
@@ -22,9 +28,11 @@ _SERVICES = {
     "prosody": services.PROSODY,
     "jitsi/jicofo": services.JICOFO,
     "turnserver.conf": services.COTURN,
-    "coturn": services.COTURN,
+    "coturn/certs": "",
     "roompin": services.PROXY,
 }
+# `certbot --nginx` adds the last two to a site.
+_OTHER_SITE_PATHS = ("jitsi/meet", "letsencrypt/options-ssl-nginx.conf", "letsencrypt/ssl-dhparams.pem")
 
 
 def read(shard: Shard) -> Entries:
@@ -39,24 +47,66 @@ def read(shard: Shard) -> Entries:
         for name in ("auth_basic_user_file", "ssl_dhparam"):
             paths += [etc / "nginx" / directive.value for directive in block.all(name)]
 
-    entries = {path: files.read(path) for path in paths if is_allowed(shard, path) and path.is_file()}
-    return {
-        path: replace(entry, text=marks.revert(entry.text), attributes=()) if isinstance(entry, File) else entry
-        for path, entry in entries.items()
-        if entry
-    }
+    paths = [path for path in paths if is_allowed(shard, path) and path.is_file() and not own_files.is_temporary(path)]
+    return _read_all([*paths, *_copied_own_files(shard)])
+
+
+def _read_all(paths: list[Path]) -> Entries:
+    return {path: shared_part(entry) for path in paths if (entry := files.read(path))}
+
+
+def shared_part(entry: File | Link) -> File | Link:
+    """Removes what belongs to one machine: the edits of `setup`, and coturn's addresses."""
+    if isinstance(entry, Link):
+        return entry
+
+    text = marks.revert(entry.text) if "roompin-shard" in entry.text else entry.text
+    return replace(entry, text=_COTURN_ADDRESS.sub("", text) if "static-auth-secret" in text else text, attributes=())
+
+
+def _copied_own_files(shard: Shard) -> list[Path]:
+    """Returns the smallest files that fit into the limit."""
+    paths = [it for it in own_files.find(shard) if is_in_site(shard, it) and not it.is_relative_to(shard.etc)]
+    sizes = sorted((path.stat().st_size, path) for path in paths)
+
+    totals = accumulate(size for size, _ in sizes)
+    return [path for (_, path), total in zip(sizes, totals) if total <= MAX_OWN_BYTES]
+
+
+def uncopied(shard: Shard) -> dict[str, str]:
+    """Returns the digests of the files that the site can use, and that are not copied."""
+    copied = read(shard).keys() | certificate_paths(shard)
+    digests = {str(path): digest for path, digest in own_files.find(shard).items() if path not in copied}
+    return digests | {str(path): "deleted" for path in own_files.packaged(shard) if not path.exists()}
+
+
+def is_in_site(shard: Shard, path: Path) -> bool:
+    """Returns whether a path is in the directories of Jitsi, nginx, Prosody, coturn or Roompin, also beyond links."""
+    tops = [*(shard.etc / name for name in (*_SERVICES, *_OTHER_SITE_PATHS)), PROSODY_DATA, WEB_ROOT]
+    real = Path(os.path.realpath(path.parent), path.name)
+    return any(real.is_relative_to(os.path.realpath(top)) for top in [*tops, *prosody.MODULE_DIRECTORIES])
 
 
 def is_allowed(shard: Shard, path: Path) -> bool:
-    return ".." not in path.parts and (path.is_relative_to(shard.etc) or path.is_relative_to(PROSODY_DATA))
+    return ".." not in path.parts and (path.is_relative_to(shard.etc) or is_in_site(shard, path))
 
 
-def for_peer(shard: Shard, name: str) -> Entries:
+def misplaced(shard: Shard, received: Entries) -> list[str]:
+    """Names each received entry that is outside the site, or below another entry, which could be a link."""
+    paths = [it for it in received if not is_allowed(shard, it) or any(parent in received for parent in it.parents)]
+    return [f"The invitation must not contain {path}." for path in paths]
+
+
+def is_account(path: Path) -> bool:
+    return path.is_relative_to(PROSODY_DATA) and path.match("accounts/*.dat")
+
+
+def for_peer(shard: Shard, name: str, replaced: list[Path]) -> Entries:
     """Returns the other machine's files. Its certificate is where Jitsi's script for Let's Encrypt will renew it."""
-    entries = read(shard)
+    entries = read(shard) | _read_all(replaced)
     entries[shard.etc / proxy_config.FILE] = File(ProxyConfig(shard).with_shard_name(name))
 
-    chain_path, key_path, turn_chain_path, turn_key_path = _certificate_paths(shard)
+    chain_path, key_path, turn_chain_path, turn_key_path = certificate_paths(shard)
     chain, key = (files.read_text(path) for path in shard.certificate_of(shard.servers[0]))
     entries |= {chain_path: File(chain, 0o600), key_path: File(key, 0o600)}
 
@@ -93,7 +143,7 @@ def changes(shard: Shard, received: Entries) -> list[Change]:
 
     paths = current.keys() | wanted.keys()
     if _keeps_certificate(shard, wanted):
-        paths -= set(_certificate_paths(shard))
+        paths -= set(certificate_paths(shard))
 
     differing = [path for path in sorted(paths) if (current.get(path) or files.read(path)) != wanted.get(path)]
     return [Change(path, files.read(path), wanted.get(path), _service(shard, path), True) for path in differing]
@@ -101,14 +151,14 @@ def changes(shard: Shard, received: Entries) -> list[Change]:
 
 def _keeps_certificate(shard: Shard, received: Entries) -> bool:
     """Returns whether this machine has a certificate that lasts at least as long as the other's."""
-    path = _certificate_paths(shard)[0]
+    path = certificate_paths(shard)[0]
     theirs = received.get(path)
     if not shard.options.local or not isinstance(theirs, File) or x509.is_self_signed(str(path)):
         return False
     return x509.expiry(files.read_text(path)) >= x509.expiry(theirs.text)
 
 
-def _certificate_paths(shard: Shard) -> list[Path]:
+def certificate_paths(shard: Shard) -> list[Path]:
     names = ("jitsi/meet/{}.crt", "jitsi/meet/{}.key", "coturn/certs/{}.fullchain.pem", "coturn/certs/{}.privkey.pem")
     return [shard.etc / name.format(shard.domain) for name in names]
 
@@ -129,7 +179,9 @@ def _accounts() -> Iterator[Path]:
 
 
 def _service(shard: Shard, path: Path) -> str:
-    """Prosody reads an account at each login, and browsers read config.js. nginx reads all other files."""
+    """Prosody reads an account at each login, and browsers read the page's files."""
+    if path.suffix == ".lua":
+        return services.PROSODY
     if not path.is_relative_to(shard.etc) or path.suffix == ".js":
         return ""
     return next((unit for name, unit in _SERVICES.items() if path.is_relative_to(shard.etc / name)), services.NGINX)

@@ -30,9 +30,10 @@ def plan(shard: Shard) -> None:
     if path.exists():
         _name_local_bridge(shard, path)
 
-    # Without nginx, there are no `location` blocks to check.
+    # Without nginx, there are no `location` blocks to check. Two machines have the same ones, and both reach a bridge.
     with suppress(Problem):
-        _report_other_bridges(shard)
+        if not shard.options.local:
+            _report_other_bridges(shard)
 
 
 def _name_local_bridge(shard: Shard, path: Path) -> None:

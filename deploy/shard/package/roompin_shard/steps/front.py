@@ -41,6 +41,7 @@ def plan(shard: Shard) -> None:
     if shard.options.local and shard.options.peer:
         config.add_peer(shard.options.local.peer_name, shard.options.peer)
         _relay_challenges(shard)
+        shard.site_lines += _published_files(shard)
     if network.public([shard.options.peer]):
         _require_trusted_certificate(shard)
         config.verify_shards(shard.domain)
@@ -69,6 +70,16 @@ def _site(ports: Ports) -> list[str]:
             *_FORWARD,
         ),
     ]
+
+
+def _published_files(shard: Shard) -> list[str]:
+    """The proxies take status 425 to mean that the service, which writes these files, has not run yet."""
+    allowed = " ".join(f"allow {address};" for address in shard.options.proxies)
+    return _block(
+        "location ^~ /roompin-shard/",
+        "root /run; try_files $uri =425; default_type application/octet-stream;",
+        f"{allowed} deny all; auth_basic off; auth_request off;",
+    )
 
 
 def _variables(shard: Shard, ports: Ports) -> list[str]:

@@ -21,7 +21,8 @@ def plan(shard: Shard, *, may_restart: bool) -> None:
         announcement = list(_announce_websocket(shard))
 
         # Browsers would use the WebSocket before Prosody serves it.
-        if not may_restart and any(edit.text.strip() not in source.file.text for source, edit in announcement):
+        is_new = any(edit.text.strip() not in source.file.text + shard.replaced_text for source, edit in announcement)
+        if is_new and not may_restart:
             raise Problem("This Jitsi lacks the WebSocket or stream management. Add --restart to turn them on.")
     except Problem as problem:
         shard.notes.append(f"{problem} Until then, pages reload instead of rejoining silently.")

@@ -26,7 +26,8 @@ pub(super) fn sections(name: &str) -> Map<String, Value> {
 #[test]
 fn every_block_is_marked_and_used() {
     let markers = GUIDE.split("<!-- guide: ").skip(1).map(|rest| rest.split_once(" -->").unwrap().0);
-    assert_eq!(markers.clone().count() * 2, GUIDE.matches("```").count());
+    let outputs = GUIDE.matches("```text").count();
+    assert_eq!((markers.clone().count() + outputs) * 2, GUIDE.matches("```").count());
 
     let tests = concat!(include_str!("../guide.rs"), include_str!("two_machines.rs"));
     for name in markers {

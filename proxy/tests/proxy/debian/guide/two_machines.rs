@@ -42,11 +42,37 @@ async fn assert_renews(machine: &Machine, command: &str) {
     until("the new certificate", async || machine.try_run(served).await.as_ref() == Ok(&new)).await;
 }
 
-/// Runs the guide's commands on the first machine, and carries the data that they pipe into ssh to the second.
+/// Runs the guide's commands on the first machine, and carries the files that they copy to the second.
 async fn invite(first: &Machine, second: &Machine) {
-    first.run(&format!("ssh() {{ cat >/root/sent; }}\n{}", blocks("invite"))).await;
+    first.run(&format!("scp() {{ tar --create --file /root/sent \"${{@:1:$#-1}}\"; }}\n{}", blocks("invite"))).await;
     second.upload(&first.path("/root/sent"), "/root/sent");
     second.run("tar --extract --file /root/sent; [[ $(stat --format %a roompin-invitation.tgz) == 600 ]]").await;
+}
+
+async fn assert_changes_arrive(first: &Machine, second: &Machine) {
+    let state = format!(
+        "cd {ACCOUNTS}; stat --format '%n %U' *; cat /usr/share/jitsi-meet/logo.svg; grep -c Own /etc/prosody/conf.d/meet*
+        openssl s_client -connect 127.0.0.1:443 -servername meet.test | openssl x509"
+    );
+    let prosody = "systemctl show --property MainPID prosody";
+    let process = second.run(prosody).await;
+
+    first.run(&format!("mv {ACCOUNTS}/{{ann,bob}}.dat; echo own >/usr/share/jitsi-meet/logo.svg")).await;
+    first.run("echo '-- Own' >>/etc/prosody/conf.avail/meet.test.cfg.lua").await;
+    assert_renews(first, RENEW).await;
+
+    let expected = first.run(&state).await;
+    until("the first machine's changes", async || second.try_run(&state).await.as_ref() == Ok(&expected)).await;
+
+    let asks_for_restart = async || {
+        let status = first.try_run("roompin-proxy ctl status").await;
+        status.is_err_and(|text| text.contains("shard-2: a change waits for a restart of prosody"))
+    };
+    until("the request to restart", asks_for_restart).await;
+    assert_eq!(second.run(prosody).await, process);
+
+    second.run("systemctl restart prosody").await;
+    first.run(&blocks("status")).await;
 }
 
 async fn assert_recorder_gets_both_shards(machine: &Machine) {
@@ -126,9 +152,11 @@ async fn one_server_becomes_two_and_one_again() {
         assert_nginx_refuses_clients("10.0.0.11");
         first.run(&format!("grep '^{CLIENT_ADDRESS} .*POST /http-bind' /var/log/nginx/access.log")).await;
 
-        // The domain leads only to the first machine, which passes the second's challenge on.
         invite(&first, &second).await;
-        assert_renews(&second, &blocks("join")).await;
+        second.run(&blocks("join")).await;
+
+        // The domain leads only to the first machine, which passes the second's challenge on.
+        assert_renews(&second, &format!("{INSTALLER} admin@example.org")).await;
         verify(&first).await;
         for machine in [&first, &second] {
             assert!(machine.run(&blocks("status")).await.contains("would survive the loss"));
@@ -137,22 +165,22 @@ async fn one_server_becomes_two_and_one_again() {
         conference.exchange_messages("two machines").await;
         conference.assert_undisturbed();
 
-        first.run(&format!("mv {ACCOUNTS}/{{ann,bob}}.dat")).await;
-        invite(&first, &second).await;
-        let output = second.run("roompin-shard join roompin-invitation.tgz").await;
-        assert!(!output.contains("/etc/") && !output.contains("systemctl"), "{output}");
-        assert_eq!(second.run(&format!("cd {ACCOUNTS}; stat --format '%n %U' *")).await, "bob.dat prosody\n");
+        let published = format!("curl --silent --insecure --noproxy '*' https://{PUBLIC_ADDRESS}/roompin-shard/site");
+        assert_eq!(shell(&format!("{published} -H 'Host: meet.test' -o /dev/null -w '%{{http_code}}'")), "403");
 
         assert_recorder_gets_both_shards(&second).await;
 
         assert_dead_proxy_splits_no_room(&first, &second).await;
+
+        assert_changes_arrive(&first, &second).await;
 
         drop(second);
         assert_renews(&first, RENEW).await;
 
         let refusal = first.try_run("roompin-shard undo").await.unwrap_err();
         assert!(refusal.contains("setup --alone"), "{refusal}");
-        first.run("roompin-shard setup --alone").await;
+        first.run(&blocks("alone")).await;
+        first.run("sed -i /Own/d /etc/prosody/conf.avail/meet.test.cfg.lua").await;
         first.run(&blocks("removal")).await;
         assert_eq!(first.run(FILES).await, original);
         assert_renews(&first, RENEW).await;
@@ -217,6 +245,9 @@ async fn released_pair_is_converted_one_machine_at_a_time() {
         for machine in [&second, &first] {
             machine.run("roompin-shard setup --restart").await;
         }
+        first.run("roompin-shard invite 10.0.0.12").await;
+        second.upload(&first.path("/roompin-invitation.tgz"), "/invitation");
+        second.run("roompin-shard join /invitation").await;
         verify(&first).await;
         assert_dead_proxy_splits_no_room(&first, &second).await;
     })

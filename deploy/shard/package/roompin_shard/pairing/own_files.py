@@ -1,0 +1,73 @@
+"""Finds the files that Jitsi's site and Prosody can use, and that no package has installed in that form."""
+
+import hashlib
+import os
+from collections.abc import Iterator
+from functools import lru_cache
+from itertools import islice
+from pathlib import Path
+
+from ..formats import prosody
+from ..shard import Shard
+
+DPKG_INFO = Path("/var/lib/dpkg/info")
+
+MAX_FILES_PER_DIRECTORY = 20_000
+# A larger file is compared only by its size.
+MAX_FILE_BYTES = 64 << 20
+
+
+def find(shard: Shard) -> dict[Path, str]:
+    """Returns the digest of each such file."""
+    paths = {path for top in _directories(shard) for path in islice(_walk(top), MAX_FILES_PER_DIRECTORY)}
+    originals = packaged(shard)
+
+    # A package has no digests for its links.
+    digests = {path: digest(path) for path in paths if path.is_file() and not path.is_symlink()}
+    return {path: digest for path, digest in digests.items() if digest != originals.get(path)}
+
+
+def packaged(shard: Shard) -> dict[Path, str]:
+    """Returns the digests with which packages have installed files in the site's directories."""
+    return _packaged(_directories(shard), DPKG_INFO.stat().st_mtime_ns)
+
+
+def digest(path: Path) -> str:
+    """Returns the digest in the form that dpkg has, or an empty string unless the path leads to a regular file."""
+    if not path.is_file():
+        return ""
+
+    status = path.stat()
+    return f"{status.st_size} bytes" if status.st_size > MAX_FILE_BYTES else _md5(path, status.st_ctime_ns)
+
+
+def is_temporary(path: Path) -> bool:
+    """Returns whether this is a file of an editor, of dpkg or of an ACME client, whose directory is hidden."""
+    return path.name.startswith((".", "#")) or path.name.endswith("~") or ".dpkg-" in path.name
+
+
+def _directories(shard: Shard) -> tuple[Path, ...]:
+    named = [it.value for server in shard.servers for it in server.walk() if it.name in ("root", "alias")]
+    paths = [Path(value.partition("$")[0]) for value in named] + prosody.module_directories(shard.prosody)
+    return tuple(sorted({path for path in paths if path.is_absolute() and len(path.parts) > 2}))
+
+
+def _walk(top: Path) -> Iterator[Path]:
+    yield top
+    for directory, subdirectories, names in os.walk(top):
+        subdirectories[:] = sorted(name for name in subdirectories if not is_temporary(Path(name)))
+        yield from (Path(directory, name) for name in sorted(names) if not is_temporary(Path(name)))
+
+
+@lru_cache(maxsize=1)
+def _packaged(directories: tuple[Path, ...], _changed_at: int) -> dict[Path, str]:
+    prefixes = tuple(str(directory)[1:] for directory in directories)
+    lines = (line for path in DPKG_INFO.glob("*.md5sums") for line in os.fsdecode(path.read_bytes()).splitlines())
+
+    pairs = (line.partition("  ") for line in lines)
+    return {Path("/", name): digest for digest, _, name in pairs if name.startswith(prefixes)}
+
+
+@lru_cache(maxsize=4 * MAX_FILES_PER_DIRECTORY)
+def _md5(path: Path, _changed_at: int) -> str:
+    return hashlib.md5(path.read_bytes(), usedforsecurity=False).hexdigest()

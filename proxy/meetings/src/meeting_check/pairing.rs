@@ -1,0 +1,40 @@
+//! What `roompin-shard` reports about a machine that is one of a pair.
+
+use http::Method;
+use serde::{Deserialize, Serialize};
+
+use super::client::{Target, Web};
+
+const PATH: &str = "/roompin-shard/status";
+/// The status with which nginx responds while the service that writes the report is not running.
+const TOO_EARLY: u16 = 425;
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Pairing {
+    /// Whether the machine is known to have the site's current accounts.
+    pub is_current: bool,
+    pub findings: Vec<PairingFinding>,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct PairingFinding {
+    pub cause: String,
+    pub cure: String,
+}
+
+impl Pairing {
+    /// Updates `known`, unless the request fails. It is `None` for a shard that is not one of a pair.
+    pub(super) async fn update(known: &mut Option<Self>, web: &mut Web, target: Target<'_>) {
+        match web.fetch(target, Method::GET, PATH).await {
+            Ok((TOO_EARLY, _)) => *known = Some(Self::without_service()),
+            Ok((429 | 500.., _)) | Err(_) => {}
+            Ok((_, body)) => *known = serde_json::from_slice(&body).ok(),
+        }
+    }
+
+    fn without_service() -> Self {
+        let cause = "the service that keeps the two machines equal is not running".into();
+        let cure = "Run 'sudo systemctl start roompin-follow' there, and check its log.".into();
+        Self { is_current: false, findings: vec![PairingFinding { cause, cure }] }
+    }
+}
