@@ -47,7 +47,7 @@ impl Forecast {
 
     fn summary(&self, event: &str) -> String {
         if self.participants == 0 {
-            return "No running meeting was found, so only the setup was checked.".into();
+            return "No participant is connected through a proxy, so only the setup was checked.".into();
         }
 
         let rooms = match self.rooms_losing_rules {

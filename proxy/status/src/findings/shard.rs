@@ -189,7 +189,7 @@ fn check_module_version(facts: &ShardFacts<'_>) -> Option<Finding> {
     // A shard that is draining is usually being replaced already.
     let severity = if facts.shard.is_withdrawn() { Info } else { Warning };
     let cause = format!("the shard module has version {version:.20}, which is older than this proxy's {own}");
-    let cure = "Drain the shard, install the new module, and restart Prosody and Jicofo. On Kubernetes, the controller \
+    let cure = "Install the new module if you have not yet, drain the shard, and restart Prosody and Jicofo. On Kubernetes, the controller \
         replaces the shard. The changelog lists security fixes.";
     Some(severity.finding("module", cause, cure))
 }

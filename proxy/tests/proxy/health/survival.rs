@@ -10,7 +10,7 @@ use super::{
 use crate::{prosody::resumption::ResumableClient, support::proxy::TestProxy};
 
 pub(super) const SURVIVES: &str = "A meeting would survive the loss of its shard.\n  \
-    No running meeting was found, so only the setup was checked.\n";
+    No participant is connected through a proxy, so only the setup was checked.\n";
 const AUTOMATIC: &str = "tunnels: {rejoin: true}\n";
 /// A login that accepts the accounts of the tests' clients.
 const ANY_ACCOUNT: &str = "authentication = 'anybody'";

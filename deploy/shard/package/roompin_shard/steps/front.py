@@ -29,7 +29,7 @@ _FORWARD = [
     "# The shard's port applies the site's own rules and filters. These lines keep them from applying twice.",
     "allow all; auth_basic off; auth_request off; client_max_body_size 0;",
     "limit_req zone=roompin_requests; limit_conn roompin_connections 1;",
-    "ssi off; sub_filter roompin roompin; expires off; add_header Roompin '';",
+    "gzip off; ssi off; sub_filter roompin roompin; expires off; add_header Roompin '';",
 ]
 
 
