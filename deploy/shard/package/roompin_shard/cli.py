@@ -18,6 +18,8 @@ from .state import State
 from .steps import module, renewal
 
 MAX_INVITATION_BYTES = 256 << 20
+# Seconds. An update of the service roompin-follow usually takes less than one.
+LOCK_TIMEOUT = 15
 
 
 def main() -> int:
@@ -70,7 +72,7 @@ def _run(arguments: argparse.Namespace) -> None:
         service.run()
         return
 
-    with state.lock():
+    with state.lock(LOCK_TIMEOUT):
         stored = state.load()
         mode = commands.Mode(arguments.dry_run, arguments.restart)
         if arguments.command == "undo":

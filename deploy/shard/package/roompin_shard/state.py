@@ -3,6 +3,7 @@
 import fcntl
 import json
 import os
+import time
 from collections.abc import Iterator
 from contextlib import contextmanager
 from dataclasses import asdict, dataclass, field
@@ -48,10 +49,18 @@ class State:
 
 
 @contextmanager
-def lock() -> Iterator[None]:
-    """Waits until no other command, and no update of the service, is running."""
+def lock(timeout: float) -> Iterator[None]:
+    """Waits for up to `timeout` seconds until no other command, and no update of the service, is running."""
+    deadline = time.monotonic() + timeout
     with open(LOCK_FILE, "w", opener=lambda path, flags: os.open(path, flags, 0o600)) as file:
-        fcntl.flock(file, fcntl.LOCK_EX)
+        while True:
+            try:
+                fcntl.flock(file, fcntl.LOCK_EX | fcntl.LOCK_NB)
+                break
+            except BlockingIOError as error:
+                if time.monotonic() > deadline:
+                    raise Problem("Another roompin-shard is running.") from error
+                time.sleep(0.1)
         yield
 
 

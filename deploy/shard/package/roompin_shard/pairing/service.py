@@ -5,6 +5,7 @@ publishes its findings for the proxies. nginx serves both files on the shard's p
 """
 
 import json
+import math
 import time
 from contextlib import suppress
 from dataclasses import asdict, dataclass, field, replace
@@ -43,7 +44,7 @@ def run() -> None:
     """Returns once the machine has no other."""
     service = Service()
     while True:
-        with state.lock():
+        with state.lock(math.inf):
             stored = state.load()
             if not stored.options.local or not stored.options.peer:
                 return
@@ -58,7 +59,7 @@ class Service:
     published: Invitation | None = None
     # The entity tag and the content of the file that was fetched last.
     fetched: tuple[str, bytes] = ("", b"")
-    followed_at: float = -float("inf")
+    followed_at: float = -math.inf
     rejection: Rejection = field(default_factory=Rejection)
     findings: list[Finding] = field(default_factory=list)
 
