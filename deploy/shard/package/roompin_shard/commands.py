@@ -28,6 +28,8 @@ from .steps import (
 )
 from .switch import Switch
 
+INVALID_BEFORE = "Correct the present configuration first."
+
 
 @dataclass(frozen=True)
 class Mode:
@@ -134,7 +136,7 @@ def _commit_setup(changes: list[Change], state: State, key: Path, activate: Call
     # The repair of the link may replace a file that Prosody rejects.
     repairs_link = any(isinstance(change.after, files.Link) for change in changes)
     if not repairs_link and (error := services.validation_error(with_nginx=with_nginx)):
-        raise Refusal({f"Correct the present configuration first. {error}": []})
+        raise Refusal({f"{INVALID_BEFORE} {error}": []})
 
     def validate() -> None:
         if error := services.validation_error(with_nginx=with_nginx):

@@ -128,7 +128,7 @@ class Follow(PairTest):
             return "unknown directive" if "typo" in self.text(SITE) else None
 
         with patch.object(services, "validation_error", validation_error):
-            self.assertRegex(self.findings(), "last good configuration.*unknown directive.*meet.test.conf")
+            self.assertRegex(self.findings(), "last good configuration.*rejected: unknown directive.*test.conf")
         self.assertIn("unknown directive", self.findings(), "the same files are not tried again at once")
         self.assertEqual(("typo" in self.text(SITE), self.text(BOB), self.status["is_current"]), (False, "bob", True))
 
@@ -155,6 +155,16 @@ class Follow(PairTest):
         saved.unlink()
         (self.root / ANN).unlink()
         self.assertRegex(self.sync(), "deleted there have been replaced: .*ann.dat")
+
+    def test_script_that_an_upgrade_has_replaced_is_not_an_edit(self):
+        block = "// BEGIN roompin-shard\n{}\n// END roompin-shard\n"
+        self.write("first", CONFIG_JS, f"var config = {{}};\n{block.format('old')}config.own = 1;\n")
+        self.sync()
+
+        self.write("first", CONFIG_JS, f"var config = {{}};\nconfig.own = 2;\n{block.format('new')}")
+        self.write("second", CONFIG_JS, f"var config = {{}};\nconfig.own = 1;\n{block.format('new')}")
+        self.assertEqual(self.sync(), "")
+        self.assertIn("own = 2", self.text(CONFIG_JS))
 
     def test_nothing_is_published_during_an_upgrade(self):
         self.publish()

@@ -69,6 +69,8 @@ pub(super) fn check(facts: &Facts<'_>, found: &mut Vec<Finding>) {
         let finding = Warning.finding("shards_differ", &cause, CONFIGURE_ALIKE).causing(Gap::SameSettings);
         found.push(match name.as_str() {
             "app_id" | "app_secret" => Finding { severity: Critical, ..finding },
+            // The second machine of a pair reports why it lacks an account.
+            "accounts" if in_service().any(ShardFacts::is_paired) => continue,
             // A running meeting needs no account.
             "accounts" => Warning.finding("shards_differ", cause, COPY_ACCOUNTS).after(CHANGE_DELAY),
             _ => finding,

@@ -178,6 +178,11 @@ pub(crate) struct ShardFacts<'a> {
 }
 
 impl ShardFacts<'_> {
+    /// Returns whether the shard is one of two machines that `roompin-shard` keeps equal.
+    pub(super) fn is_paired(&self) -> bool {
+        self.assessment.as_ref().is_some_and(|it| it.seen.pairing.is_some())
+    }
+
     pub(super) fn health(&self) -> Option<&Health> {
         self.report.as_ref()?.health.as_ref()
     }

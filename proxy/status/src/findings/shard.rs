@@ -140,9 +140,8 @@ fn cure_for(facts: &ShardFacts<'_>) -> &'static str {
         return "Change that setting, and reload. If it is correct, check the location in the shard's nginx.";
     }
 
-    let is_paired = facts.assessment.as_ref().is_some_and(|it| it.seen.pairing.is_some());
     match failure {
-        CheckFailure::Connection if is_paired => {
+        CheckFailure::Connection if facts.is_paired() => {
             "Check that the machine and its nginx are running, and check the firewall. If it stays off, remove its DNS \
              record, to which visitors still go."
         }

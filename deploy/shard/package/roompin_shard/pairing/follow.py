@@ -51,7 +51,10 @@ def follow(state: State, offer: Invitation, received: Entries, rejection: Reject
         yield from _differences(changes, "Copying is turned off, so make the same change on both machines.")
         return
     if changes and (doubt := _doubt(state, offer, changes)):
-        cure = f"If the first machine is right, {REPEAT}. Otherwise, see docs/install-debian.md#losing-a-machine."
+        cure = (
+            f"Old passwords and deleted accounts can work in some rooms meanwhile. If the first machine is right, "
+            f"{REPEAT}. Otherwise, see docs/install-debian.md#losing-a-machine."
+        )
         yield Finding(f"it does not follow the first machine, {doubt}: {_names(changes)}", cure)
         return
 
@@ -83,18 +86,19 @@ def follow(state: State, offer: Invitation, received: Entries, rejection: Reject
             install(updated, _save_edits(shard, state, settings) + settings, Mode(), is_unattended=True)
             return
         except (Problem, Refusal) as error:
-            rejection.changes, rejection.error = settings, " ".join(" ".join(error.args).split())
+            rejection.changes = settings
+            rejection.error = " ".join(" ".join(error.args).removeprefix(commands.INVALID_BEFORE).split())
             rejection.expires = time.monotonic() + RETRY_DELAY
 
-    cure = f"Correct this, for a copied file on the first machine. These files are waiting: {_names(settings)}."
-    yield Finding(f"it keeps its last good configuration: {rejection.error}", cure)
+    cure = f"If the error is in one of these waiting files, correct it on the first machine: {_names(settings)}."
+    yield Finding(f"it keeps its last good configuration, because the new one is rejected: {rejection.error}", cure)
 
 
 def pending_work(changed_at: dict[str, float]) -> Iterator[Finding]:
     """Yields what the operator still has to do after earlier changes."""
     if units := services.outdated(changed_at):
         command = " && ".join(f"sudo {' '.join(it)}" for it in services.restart_commands(units))
-        cure = f"Run '{command}' there. A restart interrupts its meetings for some seconds."
+        cure = f"Run '{command}' there, and on the first machine if you have not. That silences meetings for a moment."
         yield Finding(f"a change waits for a restart of {', '.join(units)}", cure)
 
     if saved := sorted(link.BACKUPS.glob(_SAVED_EDITS.format("*"))):

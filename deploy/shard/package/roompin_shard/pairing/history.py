@@ -6,6 +6,7 @@ or an empty disk takes it back together with them.
 
 import hashlib
 import json
+import re
 from contextlib import suppress
 from dataclasses import asdict, dataclass, field
 from pathlib import Path
@@ -15,6 +16,8 @@ from ..files import Entry, File
 from .archive import Entries
 
 MAX_VERSIONS = 10_000
+
+_SCRIPT = re.compile(r"^// BEGIN roompin-shard.*?^// END roompin-shard[^\n]*\n?", re.DOTALL | re.MULTILINE)
 
 
 @dataclass
@@ -34,7 +37,7 @@ class History:
 
     def record(self, entries: Entries) -> None:
         """Adds a version if the files have changed."""
-        content = _hash(json.dumps(digests(entries), sort_keys=True))
+        content = _hash(str(sorted((str(path), _hash(_describe(entry))) for path, entry in entries.items())))
         if content != self.content:
             self.versions = [*self.versions[-MAX_VERSIONS:], _hash(str(self.versions[-1:]) + content)]
             self.content = content
@@ -48,8 +51,13 @@ def digests(entries: Entries) -> dict[str, str]:
 
 
 def digest(entry: Entry) -> str:
-    """Ignores the owner, whose number differs between machines."""
-    return _hash(f"{entry.mode} {entry.text}" if isinstance(entry, File) else str(entry))
+    """Ignores the page script, which each machine's package replaces and moves by itself."""
+    return _hash(_SCRIPT.sub("", _describe(entry)).rstrip("\n"))
+
+
+def _describe(entry: Entry) -> str:
+    """Omits the owner, whose number differs between machines."""
+    return f"{entry.mode} {entry.text}" if isinstance(entry, File) else str(entry)
 
 
 def _hash(text: str) -> str:

@@ -107,7 +107,7 @@ class Invitation:
             if not ours:
                 yield f"The other machine has the package {name}. Install it here too."
             elif name in _SAME_VERSION and ours != theirs:
-                yield f"{name} has version {ours} here, and {theirs} on the other machine. Upgrade the older one."
+                yield f"{name} is {theirs} on the first machine, and {ours} on the second. Upgrade the older one."
 
         for path in self.modules:
             if not Path(path).exists():
