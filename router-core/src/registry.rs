@@ -25,7 +25,7 @@ use std::{
 };
 
 use self::{
-    entry::{Condition, LastResort, ShardRecord},
+    entry::{LastResort, ShardRecord},
     names::Names,
     overrides::{Change, Overrides},
 };

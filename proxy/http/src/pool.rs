@@ -10,7 +10,10 @@ use std::{
 use parking_lot::{Mutex, MutexGuard};
 use proxy_base::stream::OverTcp;
 use proxy_routing::shards::connect::{Connector, ShardStream};
-use router_core::shard::ShardId;
+use router_core::{
+    shard::{ShardId, ShardState},
+    shard_set::{Shard, ShardSet},
+};
 
 use super::{http1::forwarded::ClientId, workers};
 
@@ -108,10 +111,21 @@ impl Pool {
     /// Closes connections that have been idle for `idle_timeout`, that the shard has closed, or whose TLS settings have
     /// been replaced. Must be called periodically.
     pub fn sweep(&self, idle_timeout: Duration) {
+        self.retain(|_, conn| conn.is_usable(idle_timeout));
+    }
+
+    /// Closes the connections to shards that are down or silent. A machine that loses power closes none itself, and
+    /// would reset them after its boot, which fails a request that cannot be repeated.
+    pub fn sweep_failed(&self, shards: &ShardSet) {
+        let has_failed = |shard: &Shard| shard.health == ShardState::Down || shard.is_silent();
+        self.retain(|shard, _| !shards.get(shard).is_some_and(has_failed));
+    }
+
+    fn retain(&self, keep: impl Fn(ShardId, &IdleConn) -> bool) {
         for part in &self.0 {
-            part.lock().retain(|_, idle| {
+            part.lock().retain(|(shard, ..), idle| {
                 let before = idle.len();
-                idle.retain(|idle| idle.is_usable(idle_timeout));
+                idle.retain(|conn| keep(*shard, conn));
                 part.count.fetch_sub(before - idle.len(), Relaxed);
                 !idle.is_empty()
             });

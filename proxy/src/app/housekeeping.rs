@@ -40,8 +40,13 @@ pub(super) async fn run(shared: Arc<ProxyState>, started: Instant) {
                 shared.routing.clock.follow();
                 let settings = shared.settings.load();
                 shared.tunnels.tick(started.elapsed(), settings.tunnels.idle, settings.relays.idle);
-                shared.pools.iter().for_each(|pool| pool.sweep(settings.upstream.pool_idle));
-                shared.budgets.tick(&shared.routing.router.shards(), std::time::Instant::now());
+
+                let shards = shared.routing.router.shards();
+                for pool in &shared.pools {
+                    pool.sweep(settings.upstream.pool_idle);
+                    pool.sweep_failed(&shards);
+                }
+                shared.budgets.tick(&shards, std::time::Instant::now());
 
                 let local_errors = &shared.metrics.budgets.local_errors;
                 local_errors.inc_by(local_error::count() - local_errors.get());

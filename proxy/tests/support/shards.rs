@@ -55,7 +55,7 @@ pub(crate) struct RawShard {
     pub(crate) addr: SocketAddr,
     heads: Arc<Mutex<Vec<String>>>,
     open: Arc<AtomicUsize>,
-    _task: JoinSet<()>,
+    task: JoinSet<()>,
 }
 
 impl RawShard {
@@ -83,7 +83,12 @@ impl RawShard {
                 });
             }
         });
-        Self { addr, heads, open, _task: task }
+        Self { addr, heads, open, task }
+    }
+
+    /// Refuses new connections, and keeps the existing ones.
+    pub(crate) fn stop_listening(&mut self) {
+        self.task.abort_all();
     }
 
     /// Starts a shard that sends `text` on each connection and then closes it.

@@ -10,8 +10,11 @@ use std::{net::SocketAddr, sync::Arc};
 
 pub(crate) use self::carried::CarriedShard;
 pub use self::condition::MAX_SILENCE;
-pub(super) use self::{condition::Condition, effective_state::push_change_events, last_resort::LastResort};
-use self::{condition::FaultTimer, presence::Absence};
+use self::{
+    condition::{Condition, FaultTimer},
+    presence::Absence,
+};
+pub(super) use self::{effective_state::push_change_events, last_resort::LastResort};
 use super::{
     ByKind, Diagnosis, ProbeFailure, ProbeKind, RegistrySettings, Sign, Votes, newcomers::Visibility, probe::Probe,
 };
@@ -55,6 +58,8 @@ pub(super) struct ShardRecord {
     start_fault: FaultTimer,
     /// Runs while running calls cannot continue either.
     call_fault: FaultTimer,
+    /// Whether some replicas vote that the shard is down, and others that it is up.
+    pub(super) is_disputed: bool,
     /// Whether any shard to which rooms may move can start meetings.
     pub(super) has_working_alternative: bool,
     pub(super) last_resort: LastResort,
@@ -99,6 +104,7 @@ impl ShardRecord {
             responsiveness: Responsiveness::Prompt,
             start_fault: FaultTimer::Stopped,
             call_fault: FaultTimer::Stopped,
+            is_disputed: false,
             has_working_alternative: false,
             last_resort: LastResort::Disabled,
             best_condition: None,

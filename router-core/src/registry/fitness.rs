@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use super::{Condition, LastResort, Registry, ShardEvent, ShardRecord};
+use super::{LastResort, Registry, ShardEvent, ShardRecord};
 use crate::{
     shard::{ShardId, ShardName},
     shard_set::Fitness,
@@ -66,6 +66,7 @@ impl Registry {
     pub(super) fn update_alternatives(&mut self) {
         for entry in self.entries.values_mut().filter(|entry| entry.is_discovered()) {
             entry.fitness.get_or_insert_with(|| self.initial_fitness.clone());
+            entry.is_disputed = self.votes.get(entry.name()).is_some_and(|votes| votes.down > 0 && votes.some_say_up());
             entry.last_resort = if !self.has_last_resort {
                 LastResort::Disabled
             } else if self.barred.values().any(|shards| shards.contains(entry.name())) {
@@ -76,26 +77,26 @@ impl Registry {
         }
 
         // This comes first, because it determines whether a shard that is no longer listed is in service.
-        let is_listed = self.best_condition(ShardRecord::is_listed).is_some_and(|best| !best.cannot_start_meetings);
+        let is_listed = self.in_service().any(|entry| entry.is_listed() && !entry.cannot_start_meetings());
         self.entries.values_mut().for_each(|entry| entry.has_listed_alternative = is_listed);
 
-        let best = self.best_condition(|_| true);
-        let is_any_working = best.is_some_and(|best| !best.cannot_start_meetings)
+        let is_any_working = self.in_service().any(|entry| !entry.cannot_start_meetings())
             || self.has_last_resort
                 && self.entries.iter().any(|(name, entry)| self.effective_shard(name, entry).is_last_resort);
+        self.entries.values_mut().for_each(|entry| entry.has_working_alternative = is_any_working);
 
-        for entry in self.entries.values_mut() {
-            entry.best_condition = best;
-            entry.has_working_alternative = is_any_working;
-        }
+        // This comes last, because this replica's vote on a shard depends on whether another works.
+        let best = self.in_service().map(ShardRecord::condition).min();
+        self.entries.values_mut().for_each(|entry| entry.best_condition = best);
     }
 
-    fn best_condition(&self, is_candidate: impl Fn(&ShardRecord) -> bool) -> Option<Condition> {
-        let candidates = self.entries.iter().filter(|(name, entry)| {
-            is_candidate(entry) && entry.is_in_service(self.orders.get(name), self.votes.get(*name).copied())
-        });
+    fn in_service(&self) -> impl Iterator<Item = &ShardRecord> {
+        let in_service = self
+            .entries
+            .iter()
+            .filter(|(name, entry)| entry.is_in_service(self.orders.get(name), self.votes.get(*name).copied()));
 
-        candidates.map(|(_, entry)| entry.condition()).min()
+        in_service.map(|(_, entry)| entry)
     }
 }
 
@@ -169,6 +170,21 @@ mod tests {
             registry
                 .handle(ShardInput::Voted { votes: vec![(name("a"), Votes { down, voters: 2 })], replicas: 2 }, NOW);
             assert_eq!(states(&registry)[0], expected);
+        }
+    }
+
+    #[test]
+    fn shard_that_may_be_too_open_yields_to_one_that_another_replica_can_use() {
+        let mut registry = registry(Fitness::Fit);
+        let shards = vec![(name("a"), Fitness::Broken("x".into())), (name("b"), Fitness::Suspect("x".into()))];
+        registry.set_fitness(shards, NOW);
+
+        // This replica's vote is counted. The other replica then agrees, and finally disappears.
+        for (down, voters, expected) in
+            [(0, 2, [Draining, Ready]), (1, 2, [Ready, Draining]), (2, 2, [Down, Ready]), (1, 1, [Down, Ready])]
+        {
+            registry.handle(ShardInput::Voted { votes: vec![(name("a"), Votes { down, voters })], replicas: 2 }, NOW);
+            assert_eq!(states(&registry), expected, "{down} of {voters}");
         }
     }
 

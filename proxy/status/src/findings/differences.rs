@@ -103,11 +103,7 @@ fn check_content(shards: &[&ShardFacts<'_>], found: &mut Vec<Finding>) {
         return;
     }
 
-    let modules = group(&|it| Some(it.health()?.modules.clone()).filter(|it| !it.is_empty()));
-    let is_everywhere = |word: &str| modules.keys().all(|all| all.split(' ').any(|it| it == word));
-    let differing = modules.keys().flat_map(|all| all.split(' ')).filter(|word| !is_everywhere(word));
-    let names: BTreeSet<_> = differing.filter_map(|word| word.split(':').next()).collect();
-    if let Some(cause) = describe_sides(&format!("Prosody's modules {:.300}", list(&Vec::from_iter(names))), &modules) {
+    if let Some(cause) = describe_modules(shards) {
         let cure = "Install and enable the same modules on all shards, and restart Prosody and Jicofo.";
         found.push(Warning.finding("shards_differ", cause, cure).after(CHANGE_DELAY));
     }
@@ -118,6 +114,31 @@ fn check_content(shards: &[&ShardFacts<'_>], found: &mut Vec<Finding>) {
     for cause in [of_file("config.js").or_else(|| of_file("the page")), of_file("the logo")].into_iter().flatten() {
         found.push(Info.finding("shards_differ", cause, CONFIGURE_ALIKE));
     }
+}
+
+/// Names the modules that some shards lack, or have in another version. A shard reports words of the form `NAME:HASH`.
+fn describe_modules(shards: &[&ShardFacts<'_>]) -> Option<String> {
+    let reports =
+        group_by(shards.iter().copied(), &|it| Some(it.health()?.modules.clone()).filter(|it| !it.is_empty()));
+    let words = reports.keys().flat_map(|report| report.split(' '));
+    let names: BTreeSet<_> = words.filter_map(|word| Some(word.split_once(':')?.0)).collect();
+
+    let differences = names.into_iter().filter_map(|name| {
+        let mut versions = Groups::new();
+        for (report, shards) in &reports {
+            let words = report.split(' ').filter_map(|word| word.split_once(':'));
+            let hashes = words.filter(|(module, _)| *module == name).map(|(_, hash)| hash);
+            versions.entry(hashes.collect()).or_default().extend(shards);
+        }
+
+        match versions.get("") {
+            Some(lacking) => Some(format!("{name:.60} is not loaded on {}", list(lacking))),
+            None => (versions.len() > 1).then(|| format!("{name:.60} has different code")),
+        }
+    });
+
+    let differences: Vec<_> = differences.collect();
+    (!differences.is_empty()).then(|| format!("the shards differ in Prosody's modules: {}", list(&differences)))
 }
 
 fn group_by<'a>(

@@ -86,7 +86,7 @@ async fn different_pages_and_modules_are_reported() {
     shards.1.prosody.process.restart();
 
     let proxy = shards.proxy("", true).await;
-    until_status(&proxy, 0, "differ in Prosody's modules time, token_verification: [a], [b]").await;
+    until_status(&proxy, 0, "modules: time is not loaded on b, token_verification has different code").await;
     until_status(&proxy, 0, "the shards differ in config.js: [a], [b]").await;
 }
 

@@ -2,7 +2,7 @@
 
 use crate::support::{
     RawShard, TestProxy,
-    proxy::config_for_shards,
+    proxy::{FAST_HEALTH_CHECKS, config_for_shards},
     until,
     wire::{Wire, get, post},
 };
@@ -51,4 +51,15 @@ async fn connection_with_a_proxy_header_is_not_reused() {
         let head = shard.heads().pop().unwrap();
         assert!(head.starts_with(&format!("PROXY TCP4 127.0.0.{last} ")), "{head}");
     }
+}
+
+/// After a power cut, these connections look open until the machine is back, and then resets them.
+#[tokio::test]
+async fn idle_connection_to_a_shard_that_is_down_is_closed() {
+    let mut shard = RawShard::echo_bodies().await;
+    let proxy = TestProxy::for_shards(&[("s1", shard.addr)], FAST_HEALTH_CHECKS).await;
+    assert_eq!(proxy.send_raw(post("/http-bind?room=a", "ok")).await.text(), "ok");
+
+    shard.stop_listening();
+    until("the idle connection to close", async || shard.open() == 0).await;
 }

@@ -67,6 +67,7 @@ impl ShardRecord {
             responsiveness: _,
             best_condition: _,
             last_resort: _,
+            is_disputed: _,
             has_working_alternative: _,
             has_listed_alternative: _,
         } = self;

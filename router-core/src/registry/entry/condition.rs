@@ -9,6 +9,8 @@
 //! | has another fault that keeps meetings from starting for [`MOVE_DELAY`] | only if no shard works | likewise, unless they have a call |
 //! | is slow or unchecked, or may be too open | only if no other shard is in a better condition | stay |
 //!
+//! A shard that only this replica cannot use still ranks above one that may be too open.
+//!
 //! `router::calls` defines what a call is. A room that has lost its media does not wait: see `router::media_loss`.
 
 use std::time::Duration;
@@ -69,22 +71,30 @@ impl FaultTimer {
 /// How well a shard serves meetings. A lower value is better, and an earlier field outweighs the later ones.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(in crate::registry) struct Condition {
-    pub(in crate::registry) cannot_start_meetings: bool,
+    cannot_start_meetings: bool,
     is_unchecked: bool,
     may_be_open: bool,
+    is_outvoted: bool,
     responsiveness: Responsiveness,
 }
 
 impl ShardRecord {
     pub(in crate::registry) fn condition(&self) -> Condition {
-        let is_unfit = self.fitness.as_ref().and_then(Fitness::fault).is_some();
+        let is_outvoted = self.is_disputed && self.cannot_start_meetings() && self.local_failure().is_some();
 
         Condition {
-            cannot_start_meetings: is_unfit || self.responsiveness == Responsiveness::Lost,
+            cannot_start_meetings: self.cannot_start_meetings() && !is_outvoted,
             is_unchecked: self.fitness == Some(Fitness::Unchecked),
             may_be_open: matches!(self.fitness, Some(Fitness::Suspect(_))),
+            is_outvoted,
             responsiveness: self.responsiveness,
         }
+    }
+
+    /// Returns this replica's own result, whatever the others have found.
+    pub(in crate::registry) fn cannot_start_meetings(&self) -> bool {
+        let is_unfit = self.fitness.as_ref().and_then(Fitness::fault).is_some();
+        is_unfit || self.responsiveness == Responsiveness::Lost
     }
 
     /// Returns whether any check fails at the moment. One failure is enough.
