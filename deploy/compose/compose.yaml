@@ -1,4 +1,4 @@
-# Runs the proxy with Docker Compose. Guide: docs/docker-compose.md.
+# Runs the proxy with Docker Compose. Guide: docs/docker-compose-shards.md.
 name: roompin
 
 services:

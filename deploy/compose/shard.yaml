@@ -1,4 +1,4 @@
-# Makes a docker-jitsi-meet host a shard. Guide: docs/docker-compose.md.
+# Makes a docker-jitsi-meet host a shard. Guide: docs/docker-compose-shards.md.
 #
 # This file overrides Jitsi's docker-compose.yml, and needs Compose 2.24.4 or later. Paths are relative to the directory
 # of that file, in which ./roompin is a copy of Roompin's `deploy` directory. Lists from .env are extended, not replaced.

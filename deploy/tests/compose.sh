@@ -29,7 +29,7 @@ expect() {
 }
 
 # block NAME: the commands after `<!-- compose: NAME -->` in the guide.
-block() { sed -n "/^<!-- compose: $1 -->/,/^\`\`\`\$/p" "$repository/docs/docker-compose.md" | sed '1,2d; $d'; }
+block() { sed -n "/^<!-- compose: $1 -->/,/^\`\`\`\$/p" "$repository/docs/docker-compose-shards.md" | sed '1,2d; $d'; }
 
 cd "$repository/deploy/compose"
 expect '[.services.proxy.ports[].target]' '[80,443]'

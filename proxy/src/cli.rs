@@ -4,6 +4,7 @@ pub(crate) mod ctl;
 mod glibc_tunables;
 mod help;
 mod init;
+mod shard_files;
 
 use std::{
     ffi::OsString,
@@ -78,6 +79,12 @@ enum Command {
     /// Write the manual pages to a directory.
     #[command(hide = true)]
     Man {
+        /// Output directory, which must exist.
+        directory: PathBuf,
+    },
+    /// Write the shard module and the scripts for docker-jitsi-meet to a directory.
+    #[command(hide = true)]
+    ShardFiles {
         /// Output directory, which must exist.
         directory: PathBuf,
     },
@@ -159,6 +166,13 @@ pub fn dispatch(
     execute(args, out, err, |start, _| serve(start))
 }
 
+fn report_write(result: io::Result<()>, what: &str, err: &mut impl Write) -> ExitCode {
+    let Err(error) = result else { return ExitCode::SUCCESS };
+
+    let _ = writeln!(err, "cannot write {what}: {error}");
+    ExitCode::from(EXIT_UNAVAILABLE)
+}
+
 fn execute(
     args: impl IntoIterator<Item = OsString>,
     out: &mut impl Write,
@@ -188,13 +202,10 @@ fn execute(
         Command::Ctl(args) => return ctl::run(args, out, err),
         Command::Reload { file, connection } => return ctl::reload(&connection.with_file(file), out, err),
         Command::Man { directory } => {
-            return match clap_mangen::generate_to(Cli::command(), directory) {
-                Ok(()) => ExitCode::SUCCESS,
-                Err(error) => {
-                    let _ = writeln!(err, "cannot write the manual pages: {error}");
-                    ExitCode::from(EXIT_UNAVAILABLE)
-                }
-            };
+            return report_write(clap_mangen::generate_to(Cli::command(), directory), "the manual pages", err);
+        }
+        Command::ShardFiles { directory } => {
+            return report_write(shard_files::write(&directory), "the shard's files", err);
         }
         Command::Completions { shell } => {
             clap_complete::generate(shell, &mut Cli::command(), "roompin-proxy", out);

@@ -34,7 +34,8 @@ Examples:
       --behind 127.0.0.1 --config roompin.yaml
 
 The shards must be running. Keys are written beside the configuration. No file
-is overwritten, and an existing key is used.
+is overwritten, and an existing key is used. With --compose, the command can be
+repeated: see docs/docker-compose.md.
 
 Exit codes:
   0   success

@@ -2,6 +2,7 @@
 
 mod advice;
 mod args;
+mod compose;
 mod files;
 mod inquiry;
 mod local;
@@ -71,9 +72,13 @@ struct Plan<'a> {
 
 /// Executes `init` and returns its exit code.
 pub(super) fn run(options: &Init, out: &mut impl Write, err: &mut impl Write) -> ExitCode {
-    let Err(error) = initialise(options, out, err) else { return ExitCode::SUCCESS };
+    let (result, outcome) = match &options.compose {
+        Some(directory) => (compose::initialise(options, directory, out), "The site is unchanged."),
+        None => (initialise(options, out, err), "Nothing was written."),
+    };
+    let Err(error) = result else { return ExitCode::SUCCESS };
 
-    let _ = writeln!(err, "{error}\nNothing was written.");
+    let _ = writeln!(err, "{error}\n{outcome}");
     ExitCode::from(match error {
         InitError::Usage(_) => EXIT_USAGE,
         InitError::Shards(_) => EXIT_UNAVAILABLE,
@@ -89,10 +94,7 @@ fn initialise(options: &Init, out: &mut impl Write, err: &mut impl Write) -> Res
     }
     let mut files = NewFiles::beside(&path)?;
 
-    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
-    let runtime = runtime.map_err(|error| InitError::Shards(format!("cannot inspect the shards: {error}")))?;
-    let site = runtime.block_on(inquiry::ask(options))?;
-
+    let site = inspect(options)?;
     let proxies = proxies(options, &site)?;
     let local_ports = options.shares_machine().then(local::Ports::choose);
     let plan = Plan { options, site, host, proxies, local_ports };
@@ -110,6 +112,12 @@ fn initialise(options: &Init, out: &mut impl Write, err: &mut impl Write) -> Res
     let _ = report_warnings(&path, &checked.loaded.warnings, err);
     let _ = write!(out, "{}", advice::render(&plan, &written));
     Ok(())
+}
+
+fn inspect(options: &Init) -> Result<Site, InitError> {
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
+    let runtime = runtime.map_err(|error| InitError::Shards(format!("cannot inspect the shards: {error}")))?;
+    runtime.block_on(inquiry::ask(options))
 }
 
 /// Refuses a shard on this machine that has a port on which the proxy would listen.

@@ -65,3 +65,36 @@ init_machine() {
   [[ ! -e /etc/resolv.conf ]] || override /etc/resolv.conf 'nameserver 127.0.0.1'
   override /etc/hosts "127.0.0.1 localhost $1" "$INGRESS_ADDRESS meet.example.org"
 }
+
+# Moves the calling process into a node's own cgroups, which become the root of its cgroup namespace.
+join_cgroups() {
+  local controller cgroup file self=$BASHPID
+  for controller in "${CGROUP_CONTROLLERS[@]}"; do
+    cgroup=/sys/fs/cgroup/$controller/$CGROUP-$1
+    mkdir -p "$cgroup"
+    case $controller in
+      cpuset) for file in cpuset.cpus cpuset.mems; do cat "$cgroup/../$file" >"$cgroup/$file"; done ;;
+      # With the default weight of one thread, a compiler on the host starves the API server and leases expire.
+      cpu) echo 4096 >"$cgroup/cpu.shares" ;;
+    esac
+    echo "$self" >"$cgroup/cgroup.procs"
+  done
+}
+
+# Gives a node its own /var/lib, /var/log and cgroups, in which a container engine can run.
+isolate_engine() {
+  local controller directory
+  mkdir lib
+  mount --bind lib /var/lib
+  mount --bind log /var/log
+
+  mount -t sysfs sysfs /sys
+  mount -t tmpfs -o mode=755 tmpfs /sys/fs/cgroup
+  for controller in "${CGROUP_CONTROLLERS[@]}"; do
+    mkdir "/sys/fs/cgroup/$controller"
+    mount -t cgroup -o "${controller/systemd/none,name=systemd}" cgroup "/sys/fs/cgroup/$controller"
+  done
+
+  # These settings have no namespace.
+  for directory in /proc/sys/{kernel,vm,fs}; do mount --bind -o ro "$directory" "$directory"; done
+}

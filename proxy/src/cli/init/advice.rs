@@ -16,7 +16,7 @@ use crate::cli::DEFAULT_CONFIG;
 pub(super) fn render(plan: &Plan<'_>, written: &Written) -> String {
     // In Docker, this process sees the container's address, which the shards' commands must not name.
     if plan.host == Host::Container && Path::new("/.dockerenv").exists() {
-        let next = "Start the proxy, and give each shard the module's key (docs/docker-compose.md):\n  \
+        let next = "Start the proxy, and give each shard the module's key (docs/docker-compose-shards.md):\n  \
                     docker compose up --detach\n";
         return format!("{}{}\n{next}", findings(plan, written), limits(plan));
     }
@@ -106,7 +106,7 @@ fn prepare_shards(plan: &Plan<'_>, written: &Written) -> String {
     let key = written.config_file.with_file_name(Key::Module.file_name());
     let mut text = format!(
         "Install the package roompin-shard on each shard, and set it up with the text of {}.\n\
-         The restart ends that shard's meetings. For docker-jitsi-meet, see docs/docker-compose.md instead.\n",
+         The restart ends that shard's meetings. For docker-jitsi-meet, see docs/docker-compose-shards.md instead.\n",
         key.display()
     );
 

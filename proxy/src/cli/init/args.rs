@@ -10,7 +10,7 @@ use ipnet::IpNet;
 use proxy_config::Peer;
 use router_core::shard::ShardName;
 
-#[derive(Args, Debug)]
+#[derive(Args, Clone, Debug)]
 pub(in crate::cli) struct Init {
     /// The site, as it appears in meeting links, such as meet.example.org. It may have a port and a path.
     #[arg(value_name = "DOMAIN", value_parser = SiteName::parse)]
@@ -20,6 +20,12 @@ pub(in crate::cli) struct Init {
     /// its Jitsi, and runs behind nginx.
     #[arg(value_name = "SHARD", value_parser = ShardArgument::parse)]
     pub(super) shards: Vec<ShardArgument>,
+
+    /// Add the proxy to the docker-jitsi-meet project in this directory. Reads the output of 'docker compose config
+    /// --format json' from standard input. For two hosts, give both as SHARD, and this one as --address.
+    #[arg(long, value_name = "DIRECTORY")]
+    #[arg(conflicts_with_all = ["acme", "certificate", "behind", "replicas", "shard_ca", "trusted_network", "config"])]
+    pub(super) compose: Option<PathBuf>,
 
     /// Serve HTTPS with a certificate from Let's Encrypt, whose terms of service you accept with this option.
     #[arg(long, value_name = "EMAIL")]
@@ -57,7 +63,7 @@ pub(in crate::cli) struct Init {
 
     /// Configuration file to write. Defaults to ROOMPIN_CONFIG if set, and otherwise to /etc/roompin/roompin.yaml.
     #[arg(short, long, value_name = "FILE")]
-    config: Option<PathBuf>,
+    pub(super) config: Option<PathBuf>,
 }
 
 impl Init {

@@ -61,7 +61,7 @@ impl Key {
         }
     }
 
-    fn generate(self) -> io::Result<String> {
+    pub(super) fn generate(self) -> io::Result<String> {
         if self == Self::AcmeAccount {
             let key = rcgen::KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).map_err(io::Error::other)?;
             return Ok(key.serialize_pem());

@@ -4,15 +4,19 @@ use std::net::SocketAddr;
 
 use ipnet::IpNet;
 use proxy_config::{Login, defaults};
+use proxy_meetings::meeting_check::Access;
 
 use super::{
     Init, Plan,
     files::{Host, Key},
+    inquiry::Site,
     local::Ports,
 };
 
 /// The port for plain HTTP, which needs no privileges.
 pub(super) const PLAIN_PORT: u16 = 8080;
+pub(super) const HEADER: &str = "# Written by 'roompin-proxy init'. All settings: docs/reference/configuration.md.\n\
+    # Validate changes with 'roompin-proxy check', and apply them with 'roompin-proxy reload'.\n";
 
 /// Returns the keys that the configuration names, or will name after `roompin-shard invite`.
 pub(super) fn keys(options: &Init) -> Vec<Key> {
@@ -34,11 +38,15 @@ pub(super) fn for_inquiry(options: &Init) -> String {
 }
 
 pub(super) fn render(plan: &Plan<'_>) -> String {
-    let header = "# Written by 'roompin-proxy init'. All settings: docs/reference/configuration.md.\n\
-                  # Validate changes with 'roompin-proxy check', and apply them with 'roompin-proxy reload'.\n";
+    let meetings = meetings(plan.options, &plan.site, plan.host);
 
-    let sections = [header.into(), front(plan), shards(plan), jitsi(plan), survival(plan), cluster(plan)];
+    let sections = [HEADER.into(), front(plan), shards(plan), meetings, cluster(plan)];
     sections.into_iter().filter(|section| !section.is_empty()).collect::<Vec<_>>().join("\n")
+}
+
+/// Returns the settings with which meetings are checked, and survive a failure.
+pub(super) fn meetings(options: &Init, site: &Site, host: Host) -> String {
+    format!("{}\n{}", jitsi(options, site.access), survival(host))
 }
 
 fn front(plan: &Plan<'_>) -> String {
@@ -131,11 +139,11 @@ fn shard_tls(options: &Init) -> String {
     format!("{{ {trust}{sni}, alpn: [http/1.1] }}")
 }
 
-fn jitsi(plan: &Plan<'_>) -> String {
-    let mut text = format!("# Checks on each shard that a meeting can start.\njitsi:\n{}", site(plan.options));
+fn jitsi(options: &Init, access: Option<Access>) -> String {
+    let mut text = format!("# Checks on each shard that a meeting can start.\njitsi:\n{}", site(options));
 
     text += "  # open, jwt or password. A shard that admits more people gets no rooms.\n";
-    let Some(access) = plan.site.access else { return text + "  # login: password\n" };
+    let Some(access) = access else { return text + "  # login: password\n" };
 
     text += &format!("  login: {}\n", access.login.as_str());
     if access.login != Login::Open {
@@ -157,9 +165,9 @@ fn site(options: &Init) -> String {
     fields.into_iter().filter_map(|(name, value)| Some(format!("  {name}: {}\n", scalar(value?)))).collect()
 }
 
-fn survival(plan: &Plan<'_>) -> String {
-    let snapshot = match plan.host {
-        Host::Container => format!("{{ path: {}pins }}", plan.host.state_directory().unwrap_or_default()),
+fn survival(host: Host) -> String {
+    let snapshot = match host {
+        Host::Container => format!("{{ path: {}pins }}", host.state_directory().unwrap_or_default()),
         Host::Systemd | Host::Directory => "on".into(),
     };
 
@@ -199,7 +207,7 @@ fn list(items: impl Iterator<Item = String>) -> String {
 }
 
 /// Writes text as a YAML scalar. Anything but a plain name or path is quoted as in JSON.
-fn scalar(text: &str) -> String {
+pub(super) fn scalar(text: &str) -> String {
     let starts_plainly = text.starts_with(|c: char| c.is_ascii_alphanumeric() || c == '/');
     let is_plain = text.chars().all(|c| c.is_ascii_alphanumeric() || "-_./@".contains(c));
 

@@ -23,33 +23,9 @@ use crate::{
     },
 };
 
-macro_rules! files {
-    ($($name:literal,)*) => { &[$(($name, include_str!(concat!("../../../../../deploy/shard/", $name)))),*] };
-}
-
 /// Names and contents of the module's files. They are part of the signalling revision, so after any change to them,
 /// updating the controller replaces all shards.
-const FILES: &[(&str, &str)] = files![
-    "mod_roompin.lua",
-    "roompin_crypto.lib.lua",
-    "roompin_extras.lib.lua",
-    "roompin_feed.lib.lua",
-    "roompin_health.lib.lua",
-    "roompin_jicofo.lib.lua",
-    "roompin_join.lib.lua",
-    "roompin_media.lib.lua",
-    "roompin_meeting.lib.lua",
-    "roompin_metadata.lib.lua",
-    "roompin_pacer.lib.lua",
-    "roompin_plugins.lib.lua",
-    "roompin_reconnect.lib.lua",
-    "roompin_recorders.lib.lua",
-    "roompin_recovery.lib.lua",
-    "roompin_restart.lib.lua",
-    "roompin_room.lib.lua",
-    "roompin_tasks.lib.lua",
-    "roompin_tracker.lib.lua",
-];
+const FILES: &[(&str, &str)] = include!("../../../../../deploy/shard/module_files.rs");
 const FILES_CHECKSUM: &str = "apps.jit.si/module-checksum";
 const MODULE: &str = "roompin";
 const MODULES: &str = "XMPP_MUC_MODULES";

@@ -1,0 +1,111 @@
+use clap::Parser;
+use serde_json::{Value, json};
+
+use super::{directory::activation, *};
+
+const PAIR: Pair = Pair { own: Ipv4Addr::new(10, 0, 0, 12), other: Ipv4Addr::new(10, 0, 0, 11), is_first: false };
+
+/// Returns Jitsi's project, in which `changes` replace the fields of services.
+fn project(changes: &Value) -> Result<Project, String> {
+    let mut services = json!({
+        "web": {"image": "ghcr.io/jitsi/web:stable", "entrypoint": null, "networks": {"meet.jitsi": null}},
+        "prosody": {"image": "jitsi/prosody@sha256:1", "environment": {"TZ": null}, "networks": {"meet.jitsi": {}}},
+    });
+    for (name, fields) in changes.as_object().unwrap() {
+        for (field, value) in fields.as_object().unwrap() {
+            services[name][field] = value.clone();
+        }
+    }
+    Project::parse(json!({"services": services}).to_string().as_bytes())
+}
+
+#[test]
+fn services_and_their_network_are_found_among_others() {
+    let both = json!({"front": null, "meet.jitsi": null, "traefik": null});
+    let project = project(&json!({
+        "web": {"image": "nginx"},
+        "meet": {"image": "example.org:5000/jitsi-web", "networks": both},
+        "prosody": {"networks": both},
+        "visitors": {"image": "jitsi/prosody", "environment": {"PROSODY_MODE": "visitors"}},
+    }));
+
+    let Project { web, prosody, network, .. } = project.unwrap();
+    assert_eq!([web, prosody, network], ["meet", "prosody", "meet.jitsi"]);
+}
+
+#[test]
+fn what_would_break_is_refused_with_its_cure() {
+    let pad = json!({"environment": {"ETHERPAD_URL_BASE": "http://pad:9001"}});
+
+    for (changes, only_for_two, cure) in [
+        (json!({"web": {"networks": {}}}), false, "Remove network_mode"),
+        (json!({"prosody": {"image": "other"}}), false, "no service with Jitsi's image prosody"),
+        (json!({"second": {"image": "jitsi/web"}}), false, "use a separate proxy"),
+        (json!({"prosody": {"entrypoint": ["/own"]}}), false, "/etc/cont-init.d"),
+        (json!({"web": {"volumes": [{"target": "/config", "read_only": true}]}}), false, "Remove ':ro'"),
+        (json!({"prosody": {"labels": {"rule": "Path(`/xmpp-websocket`)"}}}), false, "Remove that route"),
+        (json!({"roompin": {"image": "other"}}), false, "Rename"),
+        (
+            json!({"web": pad, "etherpad": {"networks": {"n": {"aliases": ["pad"]}}}}),
+            true,
+            "one host's private address",
+        ),
+    ] {
+        let refusal = |is_pair| project(&changes).map_or_else(|error| error, |it| it.obstacles(is_pair).concat());
+
+        assert!(refusal(true).contains(cure), "{changes}: {}", refusal(true));
+        assert_eq!(refusal(false).is_empty(), only_for_two, "{changes}");
+    }
+    assert_eq!(project(&json!({"web": pad})).unwrap().obstacles(true), [""; 0]);
+}
+
+#[test]
+fn two_hosts_need_private_addresses_of_which_one_is_this_host() {
+    #[derive(Parser)]
+    struct Command {
+        #[command(flatten)]
+        init: Init,
+    }
+
+    for (hosts, expected) in [
+        ("10.0.0.11 10.0.0.12 --address 10.0.0.12", format!("{:?}", Some(PAIR))),
+        ("10.0.0.11 10.0.0.12", "--address".into()),
+        ("10.0.0.11 10.0.0.12 --address 10.0.0.13", "--address".into()),
+        ("10.0.0.11 10.0.0.11 --address 10.0.0.11", "--address".into()),
+        ("10.0.0.11 203.0.113.12 --address 10.0.0.11", "203.0.113.12 is not in a private network".into()),
+    ] {
+        let command = Command::parse_from(format!("init meet.example.org --compose . {hosts}").split(' '));
+        let result = pair(&command.init).map_or_else(|error| error, |pair| format!("{pair:?}"));
+        assert!(result.contains(&expected), "{hosts}: {result}");
+    }
+}
+
+#[test]
+fn second_host_is_added_and_removed_without_losing_an_edit() {
+    let project = project(&json!({})).unwrap();
+    let alone = text::configuration(&project, None, "threads: 3\n");
+
+    let paired = text::replace_hosts(&alone, &project, Some(PAIR)).unwrap();
+    assert!(paired.contains("shard: shard-2, host: web") && paired.contains("shard-1, address: \"10.0.0.11:8481\""));
+    assert_eq!(check_without_files(&paired).0, []);
+    assert_eq!(text::replace_hosts(&paired, &project, None).unwrap(), alone);
+}
+
+#[test]
+fn override_follows_the_files_that_compose_has_read_so_far() {
+    let usual = ["docker-compose.yml", "docker-compose.override.yml"];
+
+    for (env, files, expected) in [
+        (
+            "#COMPOSE_FILE=a.yml\n",
+            &usual[..],
+            Some("COMPOSE_FILE=docker-compose.yml:docker-compose.override.yml:roompin.yml"),
+        ),
+        ("export COMPOSE_FILE = a.yml\r\n", &[], Some("COMPOSE_FILE=${COMPOSE_FILE}:roompin.yml")),
+        ("COMPOSE_FILE=a.yml:roompin.yml", &usual, Some("")),
+        ("TZ=UTC", &[], None),
+    ] {
+        let lines = activation(env, files);
+        assert_eq!(lines.as_deref().map(|it| it.lines().last().unwrap_or_default()), expected, "{env}");
+    }
+}

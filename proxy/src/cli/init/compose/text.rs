@@ -1,0 +1,116 @@
+//! The text of the override file and of the configuration. The ports are also in `deploy/compose/start`.
+
+use super::{Pair, Project, directory::CONFIGURATION};
+use crate::cli::init::template::{HEADER, scalar};
+
+const BEGIN: &str = "# BEGIN hosts. 'roompin-proxy init' replaces these lines.";
+const END: &str = "# END hosts";
+
+pub(super) const NEXT_STEPS: &str = "\
+Wrote roompin.yml and the directory roompin, and added the file to COMPOSE_FILE in .env.
+If you start Jitsi with -f, add '-f roompin.yml' after the other files in every command.
+
+The containers have not changed yet. The first run of the next command interrupts running meetings.
+  docker compose up --detach
+  docker compose exec roompin roompin-proxy ctl status --wait
+";
+
+pub(super) fn configuration(project: &Project, pair: Option<Pair>, meetings: &str) -> String {
+    format!(
+        "{HEADER}\n\
+         # Jitsi's nginx forwards the requests, and names the client's address.\n\
+         listen: \":8080\"\n\
+         front: {{ trusted_proxies: [10.0.0.0/8, 172.16.0.0/12, 192.168.0.0/16, 100.64.0.0/10] }}\n\n\
+         {BEGIN}\n{}{END}\n\n{meetings}",
+        hosts(project, pair)
+    )
+}
+
+/// Keeps whatever the operator has changed elsewhere in the configuration.
+pub(super) fn replace_hosts(configuration: &str, project: &Project, pair: Option<Pair>) -> Result<String, String> {
+    let parts = configuration.split_once(BEGIN).and_then(|(before, rest)| Some((before, rest.split_once(END)?.1)));
+    let Some((before, after)) = parts else {
+        return Err(format!("{CONFIGURATION} lacks the comments that mark its hosts. Move it away to get a new one."));
+    };
+
+    Ok(format!("{before}{BEGIN}\n{}{END}{after}", hosts(project, pair)))
+}
+
+fn hosts(project: &Project, pair: Option<Pair>) -> String {
+    let (own_name, other_name) =
+        if pair.is_none_or(|pair| pair.is_first) { ("shard-1", "shard-2") } else { ("shard-2", "shard-1") };
+
+    // A new container can have another address, and the name does not exist while the container is stopped.
+    let web = scalar(&project.web);
+    let own_shard =
+        format!("shards:\n  dns: [{{ shard: {own_name}, host: {web}, port: 8481, max_refresh: 1s, hold_down: 1d }}]\n");
+    let Some(Pair { own, other, .. }) = pair else { return own_shard };
+
+    format!(
+        "{own_shard}  static: [{{ name: {other_name}, address: \"{other}:8481\" }}]\n\
+         cluster: {{ advertise: {own}, peers: [\"{other}:7946\"], key_file: mesh.key }}\n"
+    )
+}
+
+pub(super) fn override_file(project: &Project, pair: Option<Pair>) -> String {
+    let [web, prosody, network] = [&project.web, &project.prosody, &project.network].map(|name| scalar(name));
+
+    let (proxy_ports, web_settings) = match pair {
+        None => Default::default(),
+        Some(Pair { own, other, .. }) => (
+            format!("    ports: [\"{own}:7946:7946\", \"{own}:8480:8080\"]\n"),
+            format!(
+                "    ports: [\"{own}:8481:8481\"]\n    environment: {{ ROOMPIN_PEER: {other}, ROOMPIN_HTTP_PORT: {:?} }}\n",
+                project.http_port()
+            ),
+        ),
+    };
+
+    format!(
+        r#"# Adds Roompin to this project. 'roompin-proxy init' replaces this file. Guide: docs/docker-compose.md.
+
+x-roompin: &roompin
+  image: ${{ROOMPIN_IMAGE:-roompin}}
+  pull_policy: never
+  read_only: true
+  cap_drop: [ALL]
+  security_opt: ["no-new-privileges:true"]
+
+services:
+  roompin:
+    <<: *roompin
+    restart: ${{RESTART_POLICY:-unless-stopped}}
+    networks: {{ {network}: {{}} }}
+{proxy_ports}    volumes:
+      - ./roompin/proxy:/etc/roompin:ro,z
+      - roompin-state:/var/lib/roompin
+    stop_grace_period: 40s
+
+  # Copies the shard module and the scripts out of the image, and exits.
+  roompin-files:
+    <<: *roompin
+    command: [shard-files, /var/lib/roompin]
+    network_mode: none
+    volumes: [roompin-files:/var/lib/roompin]
+
+  {web}:
+    entrypoint: [/bin/sh, /roompin/start, web]
+    depends_on: {{ roompin-files: {{ condition: service_completed_successfully }} }}
+{web_settings}    volumes:
+      - roompin-files:/roompin:ro
+      - ./roompin/nginx/site.conf:/config/nginx-custom/00-roompin.conf:ro,z
+      - ./roompin/nginx/http.conf:/config/nginx/site-confs/00-roompin.conf:ro,z
+
+  {prosody}:
+    entrypoint: [/bin/sh, /prosody-plugins/mod_roompin/start, prosody]
+    depends_on: {{ roompin-files: {{ condition: service_completed_successfully }} }}
+    volumes:
+      - roompin-files:/prosody-plugins/mod_roompin:ro
+      - ./roompin/shard:/etc/roompin:ro,z
+
+volumes:
+  roompin-files:
+  roompin-state:
+"#
+    )
+}
