@@ -16,14 +16,14 @@ WITH_COMMIT = env $(addprefix ROOMPIN_COMMIT=,$(shell .ci/packaging/build-versio
 RUN_STAGES = .ci/test/report target/$@.log .ci/test/stages
 # The stages of .ci/test/stages: those of the merge gate, and those that need root.
 GATE_STAGES = scripts prosody invariants
-ROOT_STAGES = turn package containers
+ROOT_STAGES = turn package
 SYSTEM_STAGES = peers other-prosody clouds compose fronts loadtest crowd controller $(ROOT_STAGES) release
 # `make help` lists these first.
 USER_TARGETS = demo|test|package-proxy|package|dist
 # For `make test-changed`.
 BASE = origin/main
-# For `make nightly`.
-STAGES = $(SYSTEM_STAGES) e2e
+# For `make nightly`, which leaves out the stages in SKIP.
+STAGES = $(filter-out $(SKIP),$(SYSTEM_STAGES) containers e2e)
 # Programs are started directly, because `cargo run` for one package would build them again with other features.
 TARGET = $(or $(CARGO_TARGET_DIR),target)
 LOADTEST = $(TARGET)/release/roompin-loadtest
@@ -143,7 +143,7 @@ ifeq ($(shell id -u),0)
 	@$(RUN_STAGES) $(GATE_STAGES) $(SYSTEM_STAGES)
 else
 	@$(RUN_STAGES) $(GATE_STAGES) $(filter-out $(ROOT_STAGES),$(SYSTEM_STAGES))
-	@echo 'TURN, the Debian package and the containers were not tested. Run as root: make nightly STAGES="$(ROOT_STAGES)"'
+	@echo 'TURN and the Debian package were not tested. Run as root: make nightly STAGES="$(ROOT_STAGES)"'
 endif
 
 test-clouds: cloud-tools test-build ## Test roompin-keys, the cloud-init file, and the AWS and Hetzner scripts against mocks

@@ -39,7 +39,7 @@ jobs:
           sudo k3s kubectl --namespace kube-system rollout status --timeout 5m deployment/traefik
       # The tests need Debian's packages (Ubuntu ships browsers as snaps), and root to create namespaces and boot systemd.
       # A `container:` job cannot use the host's network, where k3s is. Debian 12's kubectl is too old, so k3s provides it.
-      # The scenario node_drain is skipped because it needs a second node.
+      # The scenario node_drain is skipped because it needs a second node, and the stage containers because it needs cgroup v1.
       - name: Run make nightly
         run: |
           docker run --rm --init --privileged --network host --shm-size 2g --tmpfs /run:exec \
@@ -54,7 +54,7 @@ jobs:
               git config --global --add safe.directory /src
               # k3s unpacks itself on first use and reports that on stderr, which the tests would treat as a warning.
               kubectl version --client
-              CARGO_INCREMENTAL=0 CARGO_PROFILE_DEV_DEBUG=0 make nightly'
+              CARGO_INCREMENTAL=0 CARGO_PROFILE_DEV_DEBUG=0 make nightly SKIP=containers'
       - if: failure()
         uses: actions/upload-artifact@v7
         with:

@@ -126,9 +126,8 @@ fn describe_modules(shards: &[&ShardFacts<'_>]) -> Option<String> {
     let differences = names.into_iter().filter_map(|name| {
         let mut versions = Groups::new();
         for (report, shards) in &reports {
-            let words = report.split(' ').filter_map(|word| word.split_once(':'));
-            let hashes = words.filter(|(module, _)| *module == name).map(|(_, hash)| hash);
-            versions.entry(hashes.collect()).or_default().extend(shards);
+            let words = report.split(' ').filter(|word| word.split(':').next() == Some(name));
+            versions.entry(words.collect()).or_default().extend(shards);
         }
 
         match versions.get("") {

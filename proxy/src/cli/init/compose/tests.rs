@@ -81,14 +81,14 @@ fn two_hosts_need_private_addresses_of_which_one_is_this_host() {
 }
 
 #[test]
-fn second_host_is_added_and_removed_without_losing_an_edit() {
+fn second_host_is_added_and_removed_without_losing_an_edit_or_its_name() {
     let project = project(&json!({})).unwrap();
     let alone = text::configuration(&project, None, "threads: 3\n");
 
     let paired = text::replace_hosts(&alone, &project, Some(PAIR)).unwrap();
     assert!(paired.contains("shard: shard-2, host: web") && paired.contains("shard-1, address: \"10.0.0.11:8481\""));
     assert_eq!(check_without_files(&paired).0, []);
-    assert_eq!(text::replace_hosts(&paired, &project, None).unwrap(), alone);
+    assert_eq!(text::replace_hosts(&paired, &project, None).unwrap(), alone.replace("shard-1", "shard-2"));
 }
 
 #[test]

@@ -22,23 +22,25 @@ pub(super) fn configuration(project: &Project, pair: Option<Pair>, meetings: &st
          listen: \":8080\"\n\
          front: {{ trusted_proxies: [10.0.0.0/8, 172.16.0.0/12, 192.168.0.0/16, 100.64.0.0/10] }}\n\n\
          {BEGIN}\n{}{END}\n\n{meetings}",
-        hosts(project, pair)
+        hosts(project, pair, true)
     )
 }
 
 /// Keeps whatever the operator has changed elsewhere in the configuration.
 pub(super) fn replace_hosts(configuration: &str, project: &Project, pair: Option<Pair>) -> Result<String, String> {
-    let parts = configuration.split_once(BEGIN).and_then(|(before, rest)| Some((before, rest.split_once(END)?.1)));
-    let Some((before, after)) = parts else {
+    let parts = configuration.split_once(BEGIN).and_then(|(before, rest)| Some((before, rest.split_once(END)?)));
+    let Some((before, (old_hosts, after))) = parts else {
         return Err(format!("{CONFIGURATION} lacks the comments that mark its hosts. Move it away to get a new one."));
     };
 
-    Ok(format!("{before}{BEGIN}\n{}{END}{after}", hosts(project, pair)))
+    let was_first = !old_hosts.contains("shard: shard-2");
+    Ok(format!("{before}{BEGIN}\n{}{END}{after}", hosts(project, pair, was_first)))
 }
 
-fn hosts(project: &Project, pair: Option<Pair>) -> String {
-    let (own_name, other_name) =
-        if pair.is_none_or(|pair| pair.is_first) { ("shard-1", "shard-2") } else { ("shard-2", "shard-1") };
+/// A host that is left alone keeps its shard's name, because its rooms are pinned to that.
+fn hosts(project: &Project, pair: Option<Pair>, was_first: bool) -> String {
+    let is_first = pair.map_or(was_first, |pair| pair.is_first);
+    let (own_name, other_name) = if is_first { ("shard-1", "shard-2") } else { ("shard-2", "shard-1") };
 
     // A new container can have another address, and the name does not exist while the container is stopped.
     let web = scalar(&project.web);
@@ -58,7 +60,8 @@ pub(super) fn override_file(project: &Project, pair: Option<Pair>) -> String {
     let (proxy_ports, web_settings) = match pair {
         None => Default::default(),
         Some(Pair { own, other, .. }) => (
-            format!("    ports: [\"{own}:7946:7946\", \"{own}:8480:8080\"]\n"),
+            // The label makes Compose replace the container if only the other host's address changes.
+            format!("    ports: [\"{own}:7946:7946\", \"{own}:8480:8080\"]\n    labels: {{ roompin.peer: {other} }}\n"),
             format!(
                 "    ports: [\"{own}:8481:8481\"]\n    environment: {{ ROOMPIN_PEER: {other}, ROOMPIN_HTTP_PORT: {:?} }}\n",
                 project.http_port()
