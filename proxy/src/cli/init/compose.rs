@@ -10,7 +10,7 @@ mod text;
 use std::{
     fmt::Write as _,
     io::{self, IsTerminal, Read, Write},
-    net::{IpAddr, Ipv4Addr},
+    net::{IpAddr, Ipv4Addr, ToSocketAddrs},
     path::Path,
 };
 
@@ -111,7 +111,7 @@ fn new_configuration(
     pair: Option<Pair>,
     report: &mut String,
 ) -> Result<String, InitError> {
-    let web = ShardArgument { name: None, host: project.web.clone(), port: None };
+    let web = ShardArgument { name: None, host: own_address().to_string(), port: None };
     let site = super::inspect(&Init { shards: vec![web], ..options.clone() }).map_err(|error| match error {
         InitError::Shards(text) => InitError::Shards(format!(
             "{text}\nJitsi must be running, and this command needs the network of its service {}: see {GUIDE}.",
@@ -136,6 +136,15 @@ fn new_configuration(
     let credentials_file = options.credentials_file.as_ref().map(|_| CREDENTIALS_FILE.into());
     let meetings = template::meetings(&Init { credentials_file, ..options.clone() }, &site, Host::Container);
     Ok(text::configuration(project, pair, &meetings))
+}
+
+/// Returns the address of the web container, whose network this process shares. Unlike 127.0.0.1, it is subject to the
+/// same rules of nginx as the proxy's address.
+fn own_address() -> IpAddr {
+    let name = std::fs::read_to_string("/etc/hostname").unwrap_or_default();
+    let addresses = (name.trim(), 0).to_socket_addrs().into_iter().flatten();
+
+    addresses.map(|address| address.ip()).find(IpAddr::is_ipv4).unwrap_or(Ipv4Addr::LOCALHOST.into())
 }
 
 #[cfg(test)]

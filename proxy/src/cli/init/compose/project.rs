@@ -15,6 +15,7 @@ const PROSODY_HTTP_PORT: u16 = 5280;
 
 #[derive(Debug, Deserialize)]
 struct Document {
+    name: String,
     services: BTreeMap<String, Service>,
 }
 
@@ -81,12 +82,13 @@ pub(super) struct Project {
     pub(super) prosody: String,
     /// A network that both are attached to.
     pub(super) network: String,
+    name: String,
     services: BTreeMap<String, Service>,
 }
 
 impl Project {
     pub(super) fn parse(json: &[u8]) -> Result<Self, String> {
-        let Document { services } = serde_json::from_slice(json).map_err(|error| {
+        let Document { name, services } = serde_json::from_slice(json).map_err(|error| {
             format!("standard input is not the output of 'docker compose config --format json' ({error}): see {GUIDE}.")
         })?;
 
@@ -102,7 +104,14 @@ impl Project {
             ));
         };
 
-        Ok(Self { network: network.clone(), web, prosody, services })
+        Ok(Self { network: network.clone(), web, prosody, name, services })
+    }
+
+    /// Returns a host name that includes the project's. A service's own name, such as `web`, is ambiguous on a network
+    /// that several projects share.
+    pub(super) fn alias(&self, role: &str) -> String {
+        let name: String = self.name.chars().filter(char::is_ascii_alphanumeric).take(40).collect();
+        format!("{role}-of-{name}")
     }
 
     /// Returns the port of the host at which the web server receives plain HTTP.

@@ -16,7 +16,7 @@ fn project(changes: &Value) -> Result<Project, String> {
             services[name][field] = value.clone();
         }
     }
-    Project::parse(json!({"services": services}).to_string().as_bytes())
+    Project::parse(json!({"name": "my_jitsi", "services": services}).to_string().as_bytes())
 }
 
 #[test]
@@ -86,7 +86,10 @@ fn second_host_is_added_and_removed_without_losing_an_edit_or_its_name() {
     let alone = text::configuration(&project, None, "threads: 3\n");
 
     let paired = text::replace_hosts(&alone, &project, Some(PAIR)).unwrap();
-    assert!(paired.contains("shard: shard-2, host: web") && paired.contains("shard-1, address: \"10.0.0.11:8481\""));
+    assert!(
+        paired.contains("shard: shard-2, host: roompin-shard-of-myjitsi")
+            && paired.contains("shard-1, address: \"10.0.0.11:8481\"")
+    );
     assert_eq!(check_without_files(&paired).0, []);
     assert_eq!(text::replace_hosts(&paired, &project, None).unwrap(), alone.replace("shard-1", "shard-2"));
 }

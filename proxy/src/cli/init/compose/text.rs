@@ -43,7 +43,7 @@ fn hosts(project: &Project, pair: Option<Pair>, was_first: bool) -> String {
     let (own_name, other_name) = if is_first { ("shard-1", "shard-2") } else { ("shard-2", "shard-1") };
 
     // A new container can have another address, and the name does not exist while the container is stopped.
-    let web = scalar(&project.web);
+    let web = project.alias("roompin-shard");
     let own_shard =
         format!("shards:\n  dns: [{{ shard: {own_name}, host: {web}, port: 8481, max_refresh: 1s, hold_down: 1d }}]\n");
     let Some(Pair { own, other, .. }) = pair else { return own_shard };
@@ -56,14 +56,15 @@ fn hosts(project: &Project, pair: Option<Pair>, was_first: bool) -> String {
 
 pub(super) fn override_file(project: &Project, pair: Option<Pair>) -> String {
     let [web, prosody, network] = [&project.web, &project.prosody, &project.network].map(|name| scalar(name));
+    let [proxy_alias, shard_alias] = ["roompin", "roompin-shard"].map(|name| project.alias(name));
 
-    let (proxy_ports, web_settings) = match pair {
+    // The label makes Compose replace the proxy's container if only the other host's address changes.
+    let (proxy_settings, web_settings) = match pair {
         None => Default::default(),
         Some(Pair { own, other, .. }) => (
-            // The label makes Compose replace the container if only the other host's address changes.
-            format!("    ports: [\"{own}:7946:7946\", \"{own}:8480:8080\"]\n    labels: {{ roompin.peer: {other} }}\n"),
+            format!("      roompin.peer: {other}\n    ports: [\"{own}:7946:7946\", \"{own}:8480:8080\"]\n"),
             format!(
-                "    ports: [\"{own}:8481:8481\"]\n    environment: {{ ROOMPIN_PEER: {other}, ROOMPIN_HTTP_PORT: {:?} }}\n",
+                "      ROOMPIN_PEER: {other}\n      ROOMPIN_HTTP_PORT: {:?}\n    ports: [\"{own}:8481:8481\"]\n",
                 project.http_port()
             ),
         ),
@@ -83,8 +84,10 @@ services:
   roompin:
     <<: *roompin
     restart: ${{RESTART_POLICY:-unless-stopped}}
-    networks: {{ {network}: {{}} }}
-{proxy_ports}    volumes:
+    networks: {{ {network}: {{ aliases: [{proxy_alias}] }} }}
+    labels:
+      traefik.enable: "false"
+{proxy_settings}    volumes:
       - ./roompin/proxy:/etc/roompin:ro,z
       - roompin-state:/var/lib/roompin
     stop_grace_period: 40s
@@ -99,6 +102,9 @@ services:
   {web}:
     entrypoint: [/bin/sh, /roompin/start, web]
     depends_on: {{ roompin-files: {{ condition: service_completed_successfully }} }}
+    networks: {{ {network}: {{ aliases: [{shard_alias}] }} }}
+    environment:
+      ROOMPIN_PROXY: {proxy_alias}
 {web_settings}    volumes:
       - roompin-files:/roompin:ro
       - ./roompin/nginx/site.conf:/config/nginx-custom/00-roompin.conf:ro,z
