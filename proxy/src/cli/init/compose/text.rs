@@ -18,8 +18,9 @@ The containers have not changed yet. The first run of the next command interrupt
 pub(super) fn configuration(project: &Project, pair: Option<Pair>, meetings: &str) -> String {
     format!(
         "{HEADER}\n\
-         # Jitsi's nginx forwards the requests, and names the client's address.\n\
+         # Jitsi's nginx logs and forwards the requests, and names the client's address.\n\
          listen: \":8080\"\n\
+         log: {{ access: off }}\n\
          front: {{ trusted_proxies: [10.0.0.0/8, 172.16.0.0/12, 192.168.0.0/16, 100.64.0.0/10] }}\n\n\
          {BEGIN}\n{}{END}\n\n{meetings}",
         hosts(project, pair, true)
