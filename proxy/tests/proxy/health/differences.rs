@@ -3,11 +3,14 @@
 use std::{collections::BTreeSet, fs};
 
 use super::{
-    shard::{OPEN, SITE, Shard, Shards},
+    shard::{OPEN, PASSWORD, SITE, Shard, Shards},
     until_status,
 };
 use crate::support::{
+    Port,
+    cluster::TestCluster,
     proxy::{TestProxy, rooms},
+    shards::named,
     until,
 };
 
@@ -108,4 +111,30 @@ async fn machine_without_the_current_accounts_gets_new_rooms_only_if_no_other_do
     shards.0.nginx.kill();
     until_status(&proxy, 2, "remove its DNS record").await;
     assert_eq!(shards_of_new_rooms(&proxy, "alone").await, ["b".to_owned()].into());
+}
+
+/// A firewall keeps only the second machine from reaching the first.
+#[tokio::test]
+#[ignore = "needs Prosody and nginx: make test-all"]
+async fn replica_that_cannot_reach_the_current_accounts_places_no_room_on_outdated_ones() {
+    let site = site();
+    let (a, b) = tokio::join!(Shard::with_site("a", PASSWORD, &site), Shard::with_site("b", PASSWORD, &site));
+    for (shard, is_current) in [(&a, true), (&b, false)] {
+        install_release(shard, "1");
+        report(shard, &format!(r#"{{"is_current": {is_current}, "findings": []}}"#));
+    }
+
+    let blocked = Port::reserve();
+    let mut cluster = TestCluster::with(Vec::new());
+    let starting = cluster.start_replicas(2, |replica, config| {
+        config.shards = named(&[("a", [a.address(), blocked.address()][replica]), ("b", b.address())]);
+        config.more = "jitsi: {domain: meet.example, login: password}\n";
+    });
+    starting.await;
+
+    until_status(cluster.proxy(1), 2, "a: other replicas reach the shard, but this one does not").await;
+    for proxy in [cluster.proxy(0), cluster.proxy(1)] {
+        proxy.until_shard("b", "a drain", |b| b["why"] == "it may lack the other machine's latest accounts").await;
+    }
+    assert_eq!(shards_of_new_rooms(cluster.proxy(0), "cut").await, ["a".to_owned()].into());
 }

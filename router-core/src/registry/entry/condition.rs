@@ -80,7 +80,7 @@ pub(in crate::registry) struct Condition {
 
 impl ShardRecord {
     pub(in crate::registry) fn condition(&self) -> Condition {
-        let is_outvoted = self.is_disputed && self.cannot_start_meetings() && self.local_failure().is_some();
+        let is_outvoted = self.is_outvoted();
 
         Condition {
             cannot_start_meetings: self.cannot_start_meetings() && !is_outvoted,
@@ -89,6 +89,11 @@ impl ShardRecord {
             is_outvoted,
             responsiveness: self.responsiveness,
         }
+    }
+
+    /// Returns whether this replica cannot use the shard, although another can.
+    pub(super) fn is_outvoted(&self) -> bool {
+        self.is_disputed && self.cannot_start_meetings() && self.local_failure().is_some()
     }
 
     /// Returns this replica's own result, whatever the others have found.

@@ -105,10 +105,8 @@ impl ShardRecord {
             }
         }
 
-        match &self.fitness {
-            Some(Fitness::Exposed(why)) => add(Down, why.clone()),
-            Some(fitness) if fitness.is_unverified() => add(Draining, "its login has not been verified yet".into()),
-            _ => {}
+        if let Some(Fitness::Exposed(why)) = &self.fitness {
+            add(Down, why.clone());
         }
 
         if matches!(self.visibility, Visibility::PendingSince(_)) {
@@ -126,14 +124,20 @@ impl ShardRecord {
         verdicts
     }
 
-    /// Returns whether the shard would accept new rooms if no other shard were in a better condition.
+    fn is_unverified(&self) -> bool {
+        self.fitness.as_ref().is_some_and(Fitness::is_unverified)
+    }
+
+    /// Returns whether the shard would accept new rooms if no other shard were in a better condition. If only this
+    /// replica cannot reach it to verify its login, the other replicas place those rooms.
     pub(in crate::registry) fn is_in_service(&self, order: Option<&ShardOverride>, votes: Option<Votes>) -> bool {
         let weight = self.effective_weight(order.and_then(|order| order.weight));
         let verdicts = self.verdicts(order.and_then(|order| order.state), weight);
 
         let checks_fail = votes.map_or_else(|| self.health() == ShardState::Down, Votes::say_down);
         let agent_fails = self.agent.as_ref().is_some_and(|agent| agent.down.is_some());
-        !checks_fail && !agent_fails && verdicts.iter().all(|(state, _)| *state == ShardState::Ready)
+        let is_withheld = self.is_unverified() && !self.is_outvoted();
+        !checks_fail && !agent_fails && !is_withheld && verdicts.iter().all(|(state, _)| *state == ShardState::Ready)
     }
 
     /// Builds the shard's snapshot. The strictest state wins, and `why` lists all reasons for that state.
@@ -145,6 +149,9 @@ impl ShardRecord {
         let set_down = verdicts.iter().any(|v| v.0 == ShardState::Down);
 
         if !self.addresses.is_empty() {
+            if self.is_unverified() {
+                verdicts.push((ShardState::Draining, "its login has not been verified yet".into()));
+            }
             verdicts.extend(self.reason_to_drain().map(|why| (ShardState::Draining, why)));
 
             let agent = self.agent.as_ref().and_then(|agent| agent.down.as_ref());
@@ -184,9 +191,7 @@ impl ShardRecord {
                 let recovery_ends = if self.failure(votes).is_some() { self.recovers_until } else { None };
                 grace_ends.max(recovery_ends).unwrap_or(Timestamp(0))
             }
-            _ if state != ShardState::Down && self.fitness.as_ref().is_some_and(Fitness::is_unverified) => {
-                Timestamp(u64::MAX)
-            }
+            _ if state != ShardState::Down && self.is_unverified() => Timestamp(u64::MAX),
             _ => Timestamp(0),
         };
 
