@@ -13,6 +13,8 @@ local Recovery = module:require "roompin_recovery";
 local jicofo = module:require "roompin_jicofo";
 ---@module "roompin_join"
 local join = module:require "roompin_join";
+---@module "roompin_overlap"
+local overlap = module:require "roompin_overlap";
 ---@module "roompin_plugins"
 local plugins = module:require "roompin_plugins";
 ---@module "roompin_reconnect"
@@ -29,6 +31,7 @@ local tracker = module:require "roompin_tracker";
 -- Each `module:require` runs its file again, so the libraries get the one tracker from here.
 jicofo.start(tracker);
 join.start(tracker, jicofo);
+overlap.start(tracker);
 plugins.start(tracker);
 restart.start(tracker);
 
@@ -71,6 +74,9 @@ local function hook_breweries(host)
     end, 1);
     module:hook_object_event(host.events, "iq-get/bare/http://jabber.org/protocol/muc#owner:query",
         reconnect.handle_query, 1);
+    module:hook_object_event(host.events, "iq/full", function(event)
+        return overlap.handle_request(host.events, event);
+    end, 2);
 
     -- Before `hide_shutdown` drops Jicofo's traffic.
     module:hook_global("server-stopping", tasks.guarded(function()
@@ -92,7 +98,10 @@ local function hook_host(name)
 
     -- This runs before smacks, which keeps a session that can be resumed, and returns the unread stanzas of any other.
     module:hook_object_event(events, "pre-resource-unbind", tasks.guarded(function(event)
-        if not event.session.resumption_token then tracker.end_session(event.session); end
+        if event.session.resumption_token then return; end
+
+        tracker.end_session(event.session);
+        overlap.end_session(event.session);
     end), 10);
 
     if component == "muc" and name:match("^internal[.-]") then hook_breweries(prosody.hosts[name]); end
@@ -120,6 +129,7 @@ hook_join();
 module:hook_global("bosh-session", join.detect_gateway);
 module:hook("iq-set/bare/http://jabber.org/protocol/muc#admin:query", jicofo.handle_election, 20);
 module:hook("muc-broadcast-presence", tasks.guarded(restart.handle_presence), 90);
+module:hook("muc-occupant-left", tasks.guarded(overlap.handle_departure), 20);
 -- Before smacks (-90) and c2s close the sessions.
 module:hook_global("server-stopping", tasks.guarded(restart.hide_shutdown), 900);
 

@@ -15,6 +15,7 @@
         "roompin_media.lib.lua",
         "roompin_meeting.lib.lua",
         "roompin_metadata.lib.lua",
+        "roompin_overlap.lib.lua",
         "roompin_pacer.lib.lua",
         "roompin_plugins.lib.lua",
         "roompin_reconnect.lib.lua",
@@ -24,5 +25,6 @@
         "roompin_room.lib.lua",
         "roompin_tasks.lib.lua",
         "roompin_tracker.lib.lua",
+        "roompin_warmup.lib.lua",
     ]
 }

@@ -128,6 +128,19 @@ function statementOf(participant) {
   return String(participant.getProperty(STATEMENT) || '').split(' ');
 }
 
+/** @param {any} participant @returns {string} */
+function formerId(participant) {
+  return participant ? statementOf(participant)[0] : '';
+}
+
+/** @param {string} activity @returns {void} */
+function objectTo(activity) {
+  if (stated.activities.indexOf(activity) < 0) stated.activities.push(activity);
+
+  var state = feature('base/conference'), conference = state.conference || state.joining;
+  if (conference) conference.setLocalParticipantProperty(STATEMENT, ownStatement());
+}
+
 /** @param {any} conference @param {Move} move @returns {void} */
 function prepareStatement(conference, move) {
   if (missing.actions) return;
@@ -157,10 +170,7 @@ function watchEmbedder(event) {
   if (!isStop) return;
 
   noteStoppedRecording();
-  if (stated.activities.indexOf('recording') < 0) stated.activities.push('recording');
-
-  var state = feature('base/conference'), conference = state.conference || state.joining;
-  if (conference) conference.setLocalParticipantProperty(STATEMENT, ownStatement());
+  objectTo('recording');
 }
 
 /** @param {any} conference @param {string} activity @returns {boolean} */
@@ -462,8 +472,8 @@ function isConfirmed(action, conference) {
   return !participant || !guarded(isSending)(participant, action.mute.kind);
 }
 
-/** @param {any} conference @returns {void} */
-function watchModerator(conference) {
+/** @param {any} conference @param {() => void} onAction @returns {void} */
+function watchModerator(conference, onAction) {
   ACTIONS.forEach(function (name) {
     var act = conference[name];
     if (!act) return;
@@ -473,9 +483,12 @@ function watchModerator(conference) {
         return act.apply(conference, arguments);
       } finally {
         guarded(awaitConfirmation)(conference, name, arguments);
+        guarded(onAction)();
       }
     };
   });
+
+  conference.room.eventEmitter.on('xmpp.audio_muted_by_focus', guarded(onAction));
 }
 
 /** @param {any} conference @returns {string[]} */
@@ -544,11 +557,12 @@ function secureTracks(conference, move) {
 
 /** @param {any} conference @returns {void} */
 function leave(conference) {
+  endOverlap();
   if (isOver()) return;
   closeRecorder();
 
   var rules = currentRules(conference), jid = conference.room.roomjid;
-  var origin = last.move || { at: Date.now(), rules: rules && rules.id, wasWaiting: state.name === 'outside' };
+  var isVerified = !last.move, origin = last.move || { at: Date.now(), rules: rules && rules.id, wasWaiting: state.name === 'outside' };
 
   /** @type {Move} */
   var move = { jid: jid, at: origin.at, rules: origin.rules, wasWaiting: origin.wasWaiting, chat: feature('chat') };
@@ -558,7 +572,9 @@ function leave(conference) {
 
   watchClock();
   var isStale = clock.wokeAt && Date.now() - clock.wokeAt < SETTLE_DELAY, isEncrypted = guarded(usesEncryption)(conference);
-  if (!guarded(secureTracks)(conference, move) || isStale || isEncrypted) setTimeout(guarded(giveUp), 0);
+  var mayRejoin = guarded(secureTracks)(conference, move) && !isStale && !isEncrypted;
+  if (!mayRejoin) setTimeout(guarded(giveUp), 0);
+  if (mayRejoin && isVerified && isEncrypted === false) guarded(startOverlap)(conference, move);
 
   clock.isLeaving = true;
   page.Promise.resolve().then(function () { clock.isLeaving = false; });
@@ -692,6 +708,108 @@ function explainLock() {
     description: isLocked && 'It waits for its participants. If none returns, reload this page after '
       + new Date(lock.until).toLocaleTimeString() + '.'
   });
+}
+
+var OVERLAP = 10000;
+var CONFIRMATION_DELAY = 1000;
+var CHECK_INTERVAL = 50;
+
+/**
+ * `voices` has the elements that play the old call, each with its participant's former ID.
+ * @typedef {{ move: Move, peer: RTCPeerConnection, voices: { id: string, element: HTMLAudioElement }[], timer: number }} Overlap
+ */
+
+/** @type {{ current?: Overlap }} */
+var overlap = {};
+
+/** @returns {void} */
+function endOverlap() {
+  var current = overlap.current;
+  if (!current) return;
+
+  overlap.current = undefined;
+  clearInterval(current.timer);
+  page.RTCPeerConnection.prototype.close.call(current.peer);
+  current.voices.forEach(function (voice) { voice.element.srcObject = null; });
+}
+
+/** @param {Move} move @returns {boolean} */
+function mayContinue(move) {
+  var conference = joinedConference(), rules = currentRules(conference);
+  if (Date.now() - move.at > OVERLAP || isPrompting() || Object.keys(MEDIA).some(isModerated)) return false;
+
+  if (state.name === 'meeting' || state.name === 'verifying' && rules) {
+    var isObjected = conference && (hasObjection(conference, 'overlap') || hasObjection(conference, 'share'));
+    return Boolean(rules && rules.id === move.rules) && !isObjected;
+  }
+  return state.name === 'rejoining' || state.name === 'verifying' && Date.now() - state.since < CONFIRMATION_DELAY;
+}
+
+/** @returns {MediaStreamTrack | undefined} */
+function openMicrophone() {
+  var entry = ownTracks('audio')[0];
+  var isOpen = entry && !entry.muted && !feature('base/media').audio.muted && !sharedSound();
+  return isOpen ? entry.jitsiTrack.getTrack() : undefined;
+}
+
+/** @param {any} conference @returns {string[]} */
+function heardOnNewCall(conference) {
+  var session = conference && conference.getActiveMediaSession();
+  var receivers = session ? session.peerconnection.peerconnection.getReceivers() : [];
+
+  return feature('base/tracks').filter(function (/** @type {any} */ entry) {
+    return !entry.local && entry.mediaType === 'audio' && receivers.some(function (/** @type {RTCRtpReceiver} */ receiver) {
+      return receiver.track === entry.jitsiTrack.getTrack() && receiver.getSynchronizationSources().length > 0;
+    });
+  }).map(function (/** @type {any} */ entry) { return formerId(conference.getParticipantById(entry.participantId)); });
+}
+
+/** @param {Overlap} current @returns {boolean} */
+function continueOverlap(current) {
+  if (!mayContinue(current.move)) return false;
+
+  var microphone = openMicrophone();
+  current.peer.getSenders().forEach(function (sender) {
+    if (sender.track && sender.track !== microphone) sender.replaceTrack(null).catch(guarded(endOverlap));
+  });
+
+  var heard = state.name === 'rejoining' ? [] : heardOnNewCall(joinedConference());
+  current.voices.forEach(function (voice) { if (heard.indexOf(voice.id) >= 0) voice.element.muted = true; });
+  return true;
+}
+
+/** @returns {void} */
+function watchOverlap() {
+  if (overlap.current && !guarded(continueOverlap)(overlap.current)) endOverlap();
+}
+
+/** @param {any} original @returns {HTMLAudioElement} */
+function takeOver(original) {
+  var element = new page.Audio();
+  Object.assign(element, { srcObject: new page.MediaStream(original.srcObject.getAudioTracks()), volume: original.volume, muted: original.muted });
+
+  var isRouted = original.sinkId ? element.setSinkId(original.sinkId) : page.Promise.resolve();
+  isRouted.then(function () { return element.play(); }).catch(ignore);
+  original.muted = true;
+  return element;
+}
+
+/** @param {any} conference @param {Move} move @returns {void} */
+function startOverlap(conference, move) {
+  var session = conference.getActiveMediaSession(), peer = session && session.peerconnection.peerconnection;
+  var isKnown = move.rules && !move.wasWaiting && !missing.actions && !missing.tracks && !missing.sharing && !missing.moderation && !missing.encryption
+    && !feature('base/config').iAmRecorder;
+  if (!isKnown || !peer || peer.connectionState !== 'connected' || mayHaveStopped(conference).indexOf('share') >= 0) return;
+
+  var current = { move: move, peer: peer, voices: /** @type {Overlap['voices']} */ ([]), timer: setInterval(watchOverlap, CHECK_INTERVAL) };
+  overlap.current = current;
+  peer.close = ignore;
+
+  feature('base/tracks').forEach(function (/** @type {any} */ entry) {
+    var original = !entry.local && entry.mediaType === 'audio' && entry.jitsiTrack.containers[0];
+    if (original) current.voices.push({ id: entry.participantId, element: takeOver(original) });
+  });
+  watchOverlap();
 }
 
 var RETRY_DELAYS = [7000, 14000, 21000, 21000, 21000];
@@ -1415,7 +1533,8 @@ function watchConference(conference) {
   if (state.name === 'outside') enter('meeting');
   if (last.move) arrive(conference, last.move);
 
-  [rememberRoom, watchModerator, watchRequests, showEncryptionWarning].forEach(function (step) { guarded(step)(conference); });
+  guarded(watchModerator)(conference, function () { objectTo('overlap'); });
+  [rememberRoom, watchRequests, showEncryptionWarning].forEach(function (step) { guarded(step)(conference); });
 }
 
 /** @param {Element} message @returns {void} */
@@ -1462,6 +1581,7 @@ function update() {
   }
   if (joining && joining.room && joining !== last.joining) watchJoin(joining);
   if (conference && conference.room && conference !== last.conference) watchConference(conference);
+  watchOverlap();
 }
 
 guarded(muteAfterReload)();

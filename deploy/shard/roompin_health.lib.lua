@@ -1,4 +1,4 @@
--- Reports whether a meeting can start on this shard. It only pings Jicofo and the bridges, and reads the configuration.
+-- Reports whether a meeting can start on this shard. It pings Jicofo and the bridges, and reads the configuration.
 
 local certmanager = require "core.certmanager";
 local hashes = require "util.hashes";
@@ -16,6 +16,8 @@ local media = module:require "roompin_media";
 local rooms = module:require "roompin_room";
 ---@module "roompin_tasks"
 local tasks = module:require "roompin_tasks";
+---@module "roompin_warmup"
+local warmup = module:require "roompin_warmup";
 
 -- Checks, one per second, in which a ping may go unanswered. Unlike seconds, they do not pass while Prosody is stalled.
 local MAX_SILENCE = 3;
@@ -43,6 +45,7 @@ local ping_id = id.medium();
 ---@class Peer
 ---@field silence number The checks since the oldest unanswered ping.
 ---@field is_refused boolean? Whether Prosody could not deliver the last ping.
+---@field is_warmed boolean? Whether the bridge has been sent its warm-up.
 ---@field avoided_until number? The time until which Jicofo may avoid the bridge.
 ---@field rejected_until number? The same, if Jicofo has said that it has no bridge.
 
@@ -176,6 +179,12 @@ local function count_bridges(previous, jicofo_responds, found)
 
             local state = bridge_state(occupant, values, previous);
             counts[state] = (counts[state] or 0) + 1;
+
+            local is_cold = state == "working" and values.total_participants == "0";
+            if brewery and is_cold and not peers[occupant.jid].is_warmed then
+                peers[occupant.jid].is_warmed = true;
+                warmup.run(brewery, occupant.jid);
+            end
         elseif rooms.is_admin(occupant.bare_jid) then
             if presence:child_with_name("conference-properties") then return nil; end
             has_jicofo = true;

@@ -49,7 +49,7 @@ local warning_due = 0;
 local refresh_extras = tasks.guarded(extras.refresh);
 
 ---@class Tracker
-local tracker = { meetings = meetings, counts = feed.counts, room = rooms.find };
+local tracker = { meetings = meetings, counts = feed.counts, room = rooms.find, ask_replicas = feed.look_up };
 
 --- Returns whether a participant has returned to its seat, and waits for its turn to join.
 ---@param meeting Meeting

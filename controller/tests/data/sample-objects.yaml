@@ -529,6 +529,7 @@ data:
   roompin_media.lib.lua: (omitted)
   roompin_meeting.lib.lua: (omitted)
   roompin_metadata.lib.lua: (omitted)
+  roompin_overlap.lib.lua: (omitted)
   roompin_pacer.lib.lua: (omitted)
   roompin_plugins.lib.lua: (omitted)
   roompin_reconnect.lib.lua: (omitted)
@@ -538,6 +539,7 @@ data:
   roompin_room.lib.lua: (omitted)
   roompin_tasks.lib.lua: (omitted)
   roompin_tracker.lib.lua: (omitted)
+  roompin_warmup.lib.lua: (omitted)
 kind: ConfigMap
 metadata:
   labels:
@@ -665,7 +667,7 @@ apiVersion: apps/v1
 kind: Deployment
 metadata:
   annotations:
-    apps.jit.si/signalling-revision: 5af331a49203b0f7-da7288009429dcae
+    apps.jit.si/signalling-revision: 5af331a49203b0f7-55821e3e6e5293d2
   labels:
     app.kubernetes.io/component: jicofo
     app.kubernetes.io/instance: jitsi-sample-0
@@ -705,7 +707,7 @@ spec:
         app.kubernetes.io/part-of: jitsi
         apps.jit.si/jitsi: jitsi-sample
         apps.jit.si/shard: jitsi-sample-0
-        apps.jit.si/signalling: 5af331a49203b0f7-da7288009429dcae
+        apps.jit.si/signalling: 5af331a49203b0f7-55821e3e6e5293d2
     spec:
       affinity:
         podAffinity:
@@ -725,7 +727,7 @@ spec:
                 - key: apps.jit.si/signalling
                   operator: In
                   values:
-                  - 5af331a49203b0f7-da7288009429dcae
+                  - 5af331a49203b0f7-55821e3e6e5293d2
               topologyKey: kubernetes.io/hostname
             weight: 100
         podAntiAffinity:
@@ -774,7 +776,7 @@ spec:
                 - key: apps.jit.si/signalling
                   operator: In
                   values:
-                  - 5af331a49203b0f7-da7288009429dcae
+                  - 5af331a49203b0f7-55821e3e6e5293d2
               topologyKey: kubernetes.io/hostname
             weight: 10
           - podAffinityTerm:
@@ -791,7 +793,7 @@ spec:
                 - key: apps.jit.si/signalling
                   operator: In
                   values:
-                  - 5af331a49203b0f7-da7288009429dcae
+                  - 5af331a49203b0f7-55821e3e6e5293d2
               topologyKey: topology.kubernetes.io/zone
             weight: 5
       automountServiceAccountToken: false
@@ -926,7 +928,7 @@ spec:
         app.kubernetes.io/part-of: jitsi
         apps.jit.si/jitsi: jitsi-sample
         apps.jit.si/shard: jitsi-sample-0
-        apps.jit.si/signalling: 5af331a49203b0f7-da7288009429dcae
+        apps.jit.si/signalling: 5af331a49203b0f7-55821e3e6e5293d2
     spec:
       affinity:
         podAffinity:
@@ -946,7 +948,7 @@ spec:
                 - key: apps.jit.si/signalling
                   operator: In
                   values:
-                  - 5af331a49203b0f7-da7288009429dcae
+                  - 5af331a49203b0f7-55821e3e6e5293d2
               topologyKey: kubernetes.io/hostname
             weight: 100
         podAntiAffinity:
@@ -995,7 +997,7 @@ spec:
                 - key: apps.jit.si/signalling
                   operator: In
                   values:
-                  - 5af331a49203b0f7-da7288009429dcae
+                  - 5af331a49203b0f7-55821e3e6e5293d2
               topologyKey: kubernetes.io/hostname
             weight: 10
           - podAffinityTerm:
@@ -1012,7 +1014,7 @@ spec:
                 - key: apps.jit.si/signalling
                   operator: In
                   values:
-                  - 5af331a49203b0f7-da7288009429dcae
+                  - 5af331a49203b0f7-55821e3e6e5293d2
               topologyKey: topology.kubernetes.io/zone
             weight: 5
       automountServiceAccountToken: false
@@ -1158,6 +1160,19 @@ spec:
               return String(participant.getProperty(STATEMENT) || '').split(' ');
             }
 
+            /** @param {any} participant @returns {string} */
+            function formerId(participant) {
+              return participant ? statementOf(participant)[0] : '';
+            }
+
+            /** @param {string} activity @returns {void} */
+            function objectTo(activity) {
+              if (stated.activities.indexOf(activity) < 0) stated.activities.push(activity);
+
+              var state = feature('base/conference'), conference = state.conference || state.joining;
+              if (conference) conference.setLocalParticipantProperty(STATEMENT, ownStatement());
+            }
+
             /** @param {any} conference @param {Move} move @returns {void} */
             function prepareStatement(conference, move) {
               if (missing.actions) return;
@@ -1187,10 +1202,7 @@ spec:
               if (!isStop) return;
 
               noteStoppedRecording();
-              if (stated.activities.indexOf('recording') < 0) stated.activities.push('recording');
-
-              var state = feature('base/conference'), conference = state.conference || state.joining;
-              if (conference) conference.setLocalParticipantProperty(STATEMENT, ownStatement());
+              objectTo('recording');
             }
 
             /** @param {any} conference @param {string} activity @returns {boolean} */
@@ -1492,8 +1504,8 @@ spec:
               return !participant || !guarded(isSending)(participant, action.mute.kind);
             }
 
-            /** @param {any} conference @returns {void} */
-            function watchModerator(conference) {
+            /** @param {any} conference @param {() => void} onAction @returns {void} */
+            function watchModerator(conference, onAction) {
               ACTIONS.forEach(function (name) {
                 var act = conference[name];
                 if (!act) return;
@@ -1503,9 +1515,12 @@ spec:
                     return act.apply(conference, arguments);
                   } finally {
                     guarded(awaitConfirmation)(conference, name, arguments);
+                    guarded(onAction)();
                   }
                 };
               });
+
+              conference.room.eventEmitter.on('xmpp.audio_muted_by_focus', guarded(onAction));
             }
 
             /** @param {any} conference @returns {string[]} */
@@ -1574,11 +1589,12 @@ spec:
 
             /** @param {any} conference @returns {void} */
             function leave(conference) {
+              endOverlap();
               if (isOver()) return;
               closeRecorder();
 
               var rules = currentRules(conference), jid = conference.room.roomjid;
-              var origin = last.move || { at: Date.now(), rules: rules && rules.id, wasWaiting: state.name === 'outside' };
+              var isVerified = !last.move, origin = last.move || { at: Date.now(), rules: rules && rules.id, wasWaiting: state.name === 'outside' };
 
               /** @type {Move} */
               var move = { jid: jid, at: origin.at, rules: origin.rules, wasWaiting: origin.wasWaiting, chat: feature('chat') };
@@ -1588,7 +1604,9 @@ spec:
 
               watchClock();
               var isStale = clock.wokeAt && Date.now() - clock.wokeAt < SETTLE_DELAY, isEncrypted = guarded(usesEncryption)(conference);
-              if (!guarded(secureTracks)(conference, move) || isStale || isEncrypted) setTimeout(guarded(giveUp), 0);
+              var mayRejoin = guarded(secureTracks)(conference, move) && !isStale && !isEncrypted;
+              if (!mayRejoin) setTimeout(guarded(giveUp), 0);
+              if (mayRejoin && isVerified && isEncrypted === false) guarded(startOverlap)(conference, move);
 
               clock.isLeaving = true;
               page.Promise.resolve().then(function () { clock.isLeaving = false; });
@@ -1722,6 +1740,108 @@ spec:
                 description: isLocked && 'It waits for its participants. If none returns, reload this page after '
                   + new Date(lock.until).toLocaleTimeString() + '.'
               });
+            }
+
+            var OVERLAP = 10000;
+            var CONFIRMATION_DELAY = 1000;
+            var CHECK_INTERVAL = 50;
+
+            /**
+             * `voices` has the elements that play the old call, each with its participant's former ID.
+             * @typedef {{ move: Move, peer: RTCPeerConnection, voices: { id: string, element: HTMLAudioElement }[], timer: number }} Overlap
+             */
+
+            /** @type {{ current?: Overlap }} */
+            var overlap = {};
+
+            /** @returns {void} */
+            function endOverlap() {
+              var current = overlap.current;
+              if (!current) return;
+
+              overlap.current = undefined;
+              clearInterval(current.timer);
+              page.RTCPeerConnection.prototype.close.call(current.peer);
+              current.voices.forEach(function (voice) { voice.element.srcObject = null; });
+            }
+
+            /** @param {Move} move @returns {boolean} */
+            function mayContinue(move) {
+              var conference = joinedConference(), rules = currentRules(conference);
+              if (Date.now() - move.at > OVERLAP || isPrompting() || Object.keys(MEDIA).some(isModerated)) return false;
+
+              if (state.name === 'meeting' || state.name === 'verifying' && rules) {
+                var isObjected = conference && (hasObjection(conference, 'overlap') || hasObjection(conference, 'share'));
+                return Boolean(rules && rules.id === move.rules) && !isObjected;
+              }
+              return state.name === 'rejoining' || state.name === 'verifying' && Date.now() - state.since < CONFIRMATION_DELAY;
+            }
+
+            /** @returns {MediaStreamTrack | undefined} */
+            function openMicrophone() {
+              var entry = ownTracks('audio')[0];
+              var isOpen = entry && !entry.muted && !feature('base/media').audio.muted && !sharedSound();
+              return isOpen ? entry.jitsiTrack.getTrack() : undefined;
+            }
+
+            /** @param {any} conference @returns {string[]} */
+            function heardOnNewCall(conference) {
+              var session = conference && conference.getActiveMediaSession();
+              var receivers = session ? session.peerconnection.peerconnection.getReceivers() : [];
+
+              return feature('base/tracks').filter(function (/** @type {any} */ entry) {
+                return !entry.local && entry.mediaType === 'audio' && receivers.some(function (/** @type {RTCRtpReceiver} */ receiver) {
+                  return receiver.track === entry.jitsiTrack.getTrack() && receiver.getSynchronizationSources().length > 0;
+                });
+              }).map(function (/** @type {any} */ entry) { return formerId(conference.getParticipantById(entry.participantId)); });
+            }
+
+            /** @param {Overlap} current @returns {boolean} */
+            function continueOverlap(current) {
+              if (!mayContinue(current.move)) return false;
+
+              var microphone = openMicrophone();
+              current.peer.getSenders().forEach(function (sender) {
+                if (sender.track && sender.track !== microphone) sender.replaceTrack(null).catch(guarded(endOverlap));
+              });
+
+              var heard = state.name === 'rejoining' ? [] : heardOnNewCall(joinedConference());
+              current.voices.forEach(function (voice) { if (heard.indexOf(voice.id) >= 0) voice.element.muted = true; });
+              return true;
+            }
+
+            /** @returns {void} */
+            function watchOverlap() {
+              if (overlap.current && !guarded(continueOverlap)(overlap.current)) endOverlap();
+            }
+
+            /** @param {any} original @returns {HTMLAudioElement} */
+            function takeOver(original) {
+              var element = new page.Audio();
+              Object.assign(element, { srcObject: new page.MediaStream(original.srcObject.getAudioTracks()), volume: original.volume, muted: original.muted });
+
+              var isRouted = original.sinkId ? element.setSinkId(original.sinkId) : page.Promise.resolve();
+              isRouted.then(function () { return element.play(); }).catch(ignore);
+              original.muted = true;
+              return element;
+            }
+
+            /** @param {any} conference @param {Move} move @returns {void} */
+            function startOverlap(conference, move) {
+              var session = conference.getActiveMediaSession(), peer = session && session.peerconnection.peerconnection;
+              var isKnown = move.rules && !move.wasWaiting && !missing.actions && !missing.tracks && !missing.sharing && !missing.moderation && !missing.encryption
+                && !feature('base/config').iAmRecorder;
+              if (!isKnown || !peer || peer.connectionState !== 'connected' || mayHaveStopped(conference).indexOf('share') >= 0) return;
+
+              var current = { move: move, peer: peer, voices: /** @type {Overlap['voices']} */ ([]), timer: setInterval(watchOverlap, CHECK_INTERVAL) };
+              overlap.current = current;
+              peer.close = ignore;
+
+              feature('base/tracks').forEach(function (/** @type {any} */ entry) {
+                var original = !entry.local && entry.mediaType === 'audio' && entry.jitsiTrack.containers[0];
+                if (original) current.voices.push({ id: entry.participantId, element: takeOver(original) });
+              });
+              watchOverlap();
             }
 
             var RETRY_DELAYS = [7000, 14000, 21000, 21000, 21000];
@@ -2445,7 +2565,8 @@ spec:
               if (state.name === 'outside') enter('meeting');
               if (last.move) arrive(conference, last.move);
 
-              [rememberRoom, watchModerator, watchRequests, showEncryptionWarning].forEach(function (step) { guarded(step)(conference); });
+              guarded(watchModerator)(conference, function () { objectTo('overlap'); });
+              [rememberRoom, watchRequests, showEncryptionWarning].forEach(function (step) { guarded(step)(conference); });
             }
 
             /** @param {Element} message @returns {void} */
@@ -2492,6 +2613,7 @@ spec:
               }
               if (joining && joining.room && joining !== last.joining) watchJoin(joining);
               if (conference && conference.room && conference !== last.conference) watchConference(conference);
+              watchOverlap();
             }
 
             guarded(muteAfterReload)();
@@ -3324,7 +3446,7 @@ spec:
             - key: apps.jit.si/signalling
               operator: In
               values:
-              - 5af331a49203b0f7-da7288009429dcae
+              - 5af331a49203b0f7-55821e3e6e5293d2
           topologyKey: kubernetes.io/hostname
         weight: 20
     podAntiAffinity:
@@ -3569,7 +3691,7 @@ spec:
             - key: apps.jit.si/signalling
               operator: In
               values:
-              - 5af331a49203b0f7-da7288009429dcae
+              - 5af331a49203b0f7-55821e3e6e5293d2
           topologyKey: kubernetes.io/hostname
         weight: 20
     podAntiAffinity:
@@ -4226,7 +4348,7 @@ apiVersion: apps/v1
 kind: StatefulSet
 metadata:
   annotations:
-    apps.jit.si/signalling-revision: 5af331a49203b0f7-da7288009429dcae
+    apps.jit.si/signalling-revision: 5af331a49203b0f7-55821e3e6e5293d2
   labels:
     app.kubernetes.io/component: prosody
     app.kubernetes.io/instance: jitsi-sample-0
@@ -4255,7 +4377,7 @@ spec:
     metadata:
       annotations:
         apps.jit.si/env-checksum: 29b749e20ec657bb
-        apps.jit.si/module-checksum: 9cb402b88a83c73c
+        apps.jit.si/module-checksum: 0916f9c7a3a743cc
         cluster-autoscaler.kubernetes.io/safe-to-evict: "false"
         karpenter.sh/do-not-disrupt: "true"
       labels:
@@ -4266,7 +4388,7 @@ spec:
         app.kubernetes.io/part-of: jitsi
         apps.jit.si/jitsi: jitsi-sample
         apps.jit.si/shard: jitsi-sample-0
-        apps.jit.si/signalling: 5af331a49203b0f7-da7288009429dcae
+        apps.jit.si/signalling: 5af331a49203b0f7-55821e3e6e5293d2
     spec:
       affinity:
         podAffinity:
@@ -4286,7 +4408,7 @@ spec:
                 - key: apps.jit.si/signalling
                   operator: In
                   values:
-                  - 5af331a49203b0f7-da7288009429dcae
+                  - 5af331a49203b0f7-55821e3e6e5293d2
               topologyKey: kubernetes.io/hostname
             weight: 100
         podAntiAffinity:
@@ -4335,7 +4457,7 @@ spec:
                 - key: apps.jit.si/signalling
                   operator: In
                   values:
-                  - 5af331a49203b0f7-da7288009429dcae
+                  - 5af331a49203b0f7-55821e3e6e5293d2
               topologyKey: kubernetes.io/hostname
             weight: 10
           - podAffinityTerm:
@@ -4352,7 +4474,7 @@ spec:
                 - key: apps.jit.si/signalling
                   operator: In
                   values:
-                  - 5af331a49203b0f7-da7288009429dcae
+                  - 5af331a49203b0f7-55821e3e6e5293d2
               topologyKey: topology.kubernetes.io/zone
             weight: 5
       automountServiceAccountToken: false

@@ -6,7 +6,7 @@ import { mayHaveStopped, noteStoppedRecording } from './moderation.js';
 /** @import { Move } from './application.js' */
 
 // Its value is the participant's former ID, followed by the activities, separated by spaces. An activity is `share`,
-// `recording`, or the ID of one recording's session.
+// `recording`, the ID of one recording's session, or `overlap` for the sound of the old call.
 const STATEMENT = 'roompinStopped';
 // Marks a participant whose token lets it stop a recording even if it is no moderator.
 const MAY_RECORD = 'roompinMayRecord';
@@ -22,6 +22,20 @@ function ownStatement() {
 /** @param {any} participant @returns {string[]} */
 function statementOf(participant) {
   return String(participant.getProperty(STATEMENT) || '').split(' ');
+}
+
+/** @param {any} participant @returns {string} */
+export function formerId(participant) {
+  return participant ? statementOf(participant)[0] : '';
+}
+
+// Adds to this page's statement, also after its first presence.
+/** @param {string} activity @returns {void} */
+export function objectTo(activity) {
+  if (stated.activities.indexOf(activity) < 0) stated.activities.push(activity);
+
+  const state = feature('base/conference'), conference = state.conference || state.joining;
+  if (conference) conference.setLocalParticipantProperty(STATEMENT, ownStatement());
 }
 
 /** @param {any} conference @param {Move} move @returns {void} */
@@ -54,10 +68,7 @@ export function watchEmbedder(event) {
   if (!isStop) return;
 
   noteStoppedRecording();
-  if (stated.activities.indexOf('recording') < 0) stated.activities.push('recording');
-
-  const state = feature('base/conference'), conference = state.conference || state.joining;
-  if (conference) conference.setLocalParticipantProperty(STATEMENT, ownStatement());
+  objectTo('recording');
 }
 
 /** @param {any} conference @param {string} activity @returns {boolean} */

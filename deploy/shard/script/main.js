@@ -1,13 +1,14 @@
 // Connects the application's events to the other parts.
 
 import { DESTROYED_EVENT, NAMESPACE, feature, guarded, joinedConference, last, page } from './application.js';
-import { sendStatement, watchEmbedder } from './consent.js';
+import { objectTo, sendStatement, watchEmbedder } from './consent.js';
 import { declareAbilities } from './internals.js';
 import { watchKey } from './keyboard.js';
 import { watchMedia } from './media.js';
 import { warnOfLostActions, watchModerator } from './moderation.js';
 import { arrive, leave, resume, watchClock, watchHangup } from './move.js';
 import { explainLock, hideByTitle, noteLock, quiet, showArrivalsAndDepartures } from './notices.js';
+import { watchOverlap } from './overlap.js';
 import { watchRecordings, watchRequests } from './recordings.js';
 import { hideEncryptionWarning, muteAfterReload, rememberRoom, showEncryptionWarning } from './reload.js';
 import { readRules, replaceStalledSocket, startSession, watchSession } from './session.js';
@@ -46,7 +47,8 @@ function watchConference(conference) {
   if (state.name === 'outside') enter('meeting');
   if (last.move) arrive(conference, last.move);
 
-  [rememberRoom, watchModerator, watchRequests, showEncryptionWarning].forEach(function (step) { guarded(step)(conference); });
+  guarded(watchModerator)(conference, function () { objectTo('overlap'); });
+  [rememberRoom, watchRequests, showEncryptionWarning].forEach(function (step) { guarded(step)(conference); });
 }
 
 // Only a server component has an address without a user and a resource. An error echoes what the page has sent.
@@ -96,6 +98,7 @@ function update() {
   }
   if (joining && joining.room && joining !== last.joining) watchJoin(joining);
   if (conference && conference.room && conference !== last.conference) watchConference(conference);
+  watchOverlap();
 }
 
 guarded(muteAfterReload)();

@@ -66,8 +66,8 @@ function isConfirmed(action, conference) {
   return !participant || !guarded(isSending)(participant, action.mute.kind);
 }
 
-/** @param {any} conference @returns {void} */
-export function watchModerator(conference) {
+/** @param {any} conference @param {() => void} onAction @returns {void} */
+export function watchModerator(conference, onAction) {
   ACTIONS.forEach(function (name) {
     const act = conference[name];
     if (!act) return;
@@ -77,9 +77,13 @@ export function watchModerator(conference) {
         return act.apply(conference, arguments);
       } finally {
         guarded(awaitConfirmation)(conference, name, arguments);
+        guarded(onAction)();
       }
     };
   });
+
+  // The moderator's page may not have this script.
+  conference.room.eventEmitter.on('xmpp.audio_muted_by_focus', guarded(onAction));
 }
 
 // Any lost action counts against both, because it may have been a kick or a new protection.

@@ -5,6 +5,7 @@ import { restoreChat } from './chat.js';
 import { prepareStatement } from './consent.js';
 import { interruptTyping } from './keyboard.js';
 import { hideArrivalsAndDepartures, quiet } from './notices.js';
+import { endOverlap, startOverlap } from './overlap.js';
 import { closeRecorder, rememberRecordings, resumeRecordings } from './recordings.js';
 import { currentRules, usesEncryption } from './session.js';
 import { endShare } from './sharing.js';
@@ -55,12 +56,13 @@ function secureTracks(conference, move) {
 
 /** @param {any} conference @returns {void} */
 export function leave(conference) {
+  endOverlap();
   if (isOver()) return;
   closeRecorder();
 
   // A room that has not been verified does not count.
   const rules = currentRules(conference), jid = conference.room.roomjid;
-  const origin = last.move || { at: Date.now(), rules: rules && rules.id, wasWaiting: state.name === 'outside' };
+  const isVerified = !last.move, origin = last.move || { at: Date.now(), rules: rules && rules.id, wasWaiting: state.name === 'outside' };
 
   /** @type {Move} */
   const move = { jid: jid, at: origin.at, rules: origin.rules, wasWaiting: origin.wasWaiting, chat: feature('chat') };
@@ -71,7 +73,9 @@ export function leave(conference) {
   // The request may have waited while the page was suspended. No shard can restore end-to-end encryption.
   watchClock();
   const isStale = clock.wokeAt && Date.now() - clock.wokeAt < SETTLE_DELAY, isEncrypted = guarded(usesEncryption)(conference);
-  if (!guarded(secureTracks)(conference, move) || isStale || isEncrypted) setTimeout(guarded(giveUp), 0);
+  const mayRejoin = guarded(secureTracks)(conference, move) && !isStale && !isEncrypted;
+  if (!mayRejoin) setTimeout(guarded(giveUp), 0);
+  if (mayRejoin && isVerified && isEncrypted === false) guarded(startOverlap)(conference, move);
 
   clock.isLeaving = true;
   page.Promise.resolve().then(function () { clock.isLeaving = false; });

@@ -105,7 +105,7 @@ export function handleExpiredToken() {
 
 // The application asks for a password or a login, or waits for a host or a moderator.
 /** @returns {boolean} */
-function isPrompting() {
+export function isPrompting() {
   return Boolean(feature('base/conference').membersOnly) || errors().some(function (error) { return error.recoverable; });
 }
 

@@ -131,7 +131,7 @@ export function forgetApprovals() {
 }
 
 /** @param {string} type @returns {boolean} */
-function isModerated(type) {
+export function isModerated(type) {
   return feature('av-moderation')[MEDIA[type] + 'ModerationEnabled'];
 }
 

@@ -7,6 +7,7 @@ import "./rejoin/lecture.mjs";
 import "./rejoin/media.mjs";
 import "./rejoin/moderation.mjs";
 import "./rejoin/notices.mjs";
+import "./rejoin/overlap.mjs";
 import "./rejoin/reload.mjs";
 import "./rejoin/sequences.mjs";
 import "./rejoin/session.mjs";

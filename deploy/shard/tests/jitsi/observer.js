@@ -7,8 +7,10 @@
   const LONGEST_WAIT = 105_000;
 
   const connections = [];
+  const players = new Set();
   const captured = [];
   const heard = {};
+  const heardOn = { call: {}, oldCall: {} };
   const notices = new Set();
   const silences = {};
   const screen = { prompts: 0, seenAt: 0, gap: 0 };
@@ -19,6 +21,18 @@
   window.RTCPeerConnection = new Proxy(window.RTCPeerConnection, {
     construct: (target, values) => connections[connections.push(new target(...values)) - 1],
   });
+
+  const { createAnswer } = RTCPeerConnection.prototype;
+  RTCPeerConnection.prototype.createAnswer = function (...values) {
+    this.firstAnswer ??= this.getSenders().flatMap(({ track }) => track?.kind ?? []).sort().join();
+    return createAnswer.apply(this, values);
+  };
+
+  const { play } = HTMLAudioElement.prototype;
+  HTMLAudioElement.prototype.play = function () {
+    players.add(this);
+    return play.call(this);
+  };
 
   const getDisplayMedia = navigator.mediaDevices?.getDisplayMedia.bind(navigator.mediaDevices);
   if (getDisplayMedia) {
@@ -63,20 +77,31 @@
     return receiver.level;
   }
 
-  /** Judges by the level of the decoded sound. */
+  function isPlayed(track) {
+    return [...players].some((it) => !it.paused && !it.muted && it.volume > 0 && it.srcObject?.getTracks().includes(track));
+  }
+
+  /** Judges by the level of the decoded sound. A receiver keeps its name when the application has forgotten it. */
   function listen() {
     const receivers = connections.filter((it) => it.connectionState === "connected").flatMap((it) => it.getReceivers());
+    const voices = [];
 
-    for (const receiver of receivers) {
-      const sources = receiver.track.kind === "audio" ? receiver.getSynchronizationSources() : [];
+    for (const receiver of receivers.filter((it) => it.track.kind === "audio")) {
+      const track = feature("base/tracks").find((it) => it.jitsiTrack?.track === receiver.track);
+      const name = receiver.name = feature("base/participants").remote.get(track?.participantId)?.name ?? receiver.name;
+
+      const sources = receiver.getSynchronizationSources();
       const isAudible = sources.some((it) => Date.now() - it.timestamp < 400 && (it.audioLevel ?? decodedLevel(receiver)) > 0.005);
-      const track = isAudible && feature("base/tracks").find((it) => it.jitsiTrack?.track === receiver.track);
-      const name = track && feature("base/participants").remote.get(track.participantId)?.name;
-      if (!name) continue;
+      if (!name || !isAudible || !isPlayed(receiver.track)) continue;
 
       silences[name] = Math.max(silences[name] ?? 0, Date.now() - (heard[name] ?? Date.now()));
       heard[name] = Date.now();
+      (track ? heardOn.call : heardOn.oldCall)[name] = Date.now();
+      voices.push(name);
     }
+
+    lags.echo = new Set(voices).size < voices.length ? lags.echo + 1 : 0;
+    if (lags.echo === MAX_LAG) console.log("Violation: plays somebody twice");
   }
 
   /** Judges by the time of the last complete frame. */
@@ -89,6 +114,8 @@
     screen.seenAt = Date.now();
   }
 
+  const recent = (times) => Object.keys(times).filter((name) => Date.now() - times[name] < SILENCE).sort().join();
+  const isLoud = (source) => Date.now() - source.timestamp < 400 && source.audioLevel > 0.005;
   const isLive = (track) => track?.readyState === "live";
   const isOn = (type) => feature("base/tracks").some((track) => track.local && track.mediaType === type && !track.muted);
   const hasScreen = () => Boolean(document.querySelector("#reload_overlay_title"));
@@ -170,6 +197,9 @@
       devices: devices.filter(isLive).map((track) => track.getSettings().facingMode ?? track.kind).sort().join(),
       deviceRequests: devices.length,
       sends: [...new Set(sentKinds())].sort().join(),
+      calls: connections.filter((it) => it.connectionState === "connected").length,
+      receivesOldCall: connections[0]?.getReceivers().some((it) => it.getSynchronizationSources().some(isLoud)),
+      firstAnswer: connections.at(-1)?.firstAnswer,
       isEachConnectionSending: connections.every((it) => it.connectionState !== "connected" || it.getSenders().some(({ track }) => track?.kind === "audio")),
       seesCamera: seesCamera(),
       subject: feature("base/conference").subject,
@@ -178,7 +208,8 @@
       preview: feature("base/participants").localScreenShare?.id,
       isCapturing: captured.some((track) => track.readyState === "live"),
       seesScreen: feature("base/tracks").some((track) => !track.local && track.videoType === "desktop" && !track.muted),
-      hears: Object.keys(heard).filter((name) => Date.now() - heard[name] < SILENCE).sort().join(),
+      hears: recent(heardOn.call),
+      hearsOldCall: recent(heardOn.oldCall),
       silences,
       screen: { ...screen, isMoving: Date.now() - screen.seenAt < SILENCE },
       isRecorded: feature("recording").sessionDatas.some((session) => session.status === "on"),

@@ -54,9 +54,11 @@ scenario("iframe API shows and controls the devices during a move", async (meeti
   await ann.until((state) => state.seesCamera);
 
   await moveAndHold(meeting, "join");
-  assert.deepEqual([await muted(), (await bob.state()).sends], [[false, false], ""]);
+  assert.deepEqual([await muted(), (await bob.state()).sends], [[false, false], "audio"]);
+  await ann.until((state) => state.hearsOldCall === "bob");
   await bob.page.evaluate("api.executeCommand('toggleAudio')");
   await until("the mute", async () => (await muted())[0]);
+  await ann.until((state) => state.hearsOldCall === "", 1500);
 
   await each([ann, bob], (person) => person.proceed());
   await bob.until((state) => state.hears === "ann");
@@ -66,6 +68,37 @@ scenario("iframe API shows and controls the devices during a move", async (meeti
   await bob.page.evaluate("api.executeCommand('toggleAudio')");
   await ann.until((state) => state.hears === "bob");
 }, { isEmbedded: true });
+
+scenario("sound continues through a move, and the first answer has the microphone and the camera", async (meeting, ann, bob) => {
+  await bob.do("APP.conference.muteVideo(false)");
+  await ann.until((state) => state.seesCamera);
+
+  await moveAndHold(meeting, "join");
+  await sleep(2000);
+  assert.deepEqual(await each([ann, bob], async (person) => (await person.state()).hearsOldCall), ["bob", "ann"]);
+
+  await each([ann, bob], (person) => person.proceed());
+  await meeting.untilBothHear();
+  await ann.until((state) => state.seesCamera && state.hearsOldCall === "");
+  assert.equal((await bob.state()).firstAnswer, "audio,video");
+  await each([ann, bob], (person) => person.until((state) => state.calls === 1, 11_000));
+});
+
+for (const [name, action] of [["kicked", "kickParticipant(idOf('bob'))"], ["muted", "muteParticipant(idOf('eve'), 'audio')"]]) {
+  scenario(`old call ends for everybody when a participant is ${name}`, async (meeting, ann, bob) => {
+    const other = await meeting.guest("eve");
+    await bob.until((state) => state.hears === "ann,eve");
+
+    // This page does not close its old connection.
+    await bob.page.evaluate("RTCPeerConnection.prototype.close = () => {}");
+    await meeting.move([ann, bob, other]);
+    await ann.until((state) => state.hears === "bob,eve" && state.calls === 2);
+
+    await ann.do(`conference.${action}`);
+    await each([ann, other], (person) => person.until((state) => state.calls === 1, 1500));
+    await bob.until((state) => !state.receivesOldCall, 1500);
+  });
+}
 
 scenario("microphone can be changed during a move", async (meeting, ann, bob) => {
   await moveAndHold(meeting, "connect");

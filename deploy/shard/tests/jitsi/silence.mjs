@@ -10,8 +10,8 @@ const RUNS = Number(process.env.RUNS ?? 5);
 const SELECTED = new RegExp(process.env.SCENARIO ?? "");
 const ROOM = "board";
 const JAVA = ["jicofo", "jitsi-videobridge"];
-/** Milliseconds after which the shard module has reported a rejoin, and pages have resumed after a short outage. */
-const SETTLE_DELAY = 6000;
+/** Milliseconds after which the shard module has reported a rejoin, the old call has ended, and pages have resumed after a short outage. */
+const SETTLE_DELAY = 10_000;
 const REJOIN_TIMEOUT = 120_000;
 
 const site = new Site({ hasReplica: true });

@@ -279,7 +279,7 @@ test("stop that overtakes the new request reaches the others, and ends the strea
   page.command("stop-recording");
 
   await page.run(250);
-  assert.deepEqual([page.statement, page.stopped], ["me recording", "1"]);
+  assert.deepEqual([page.statement, page.stopped], ["me recording overlap", "1"]);
 });
 
 test("presenter can end the share during a move, and cancel the stream", async () => {

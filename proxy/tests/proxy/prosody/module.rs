@@ -1,6 +1,7 @@
 //! With the shard module, a meeting keeps its rules and roles. The tests use real Prosody and two replicas.
 
 mod admission;
+mod bridges;
 mod calls;
 mod content;
 mod feed;

@@ -105,6 +105,7 @@ local commands = {
     set_token = function(token, session) session.auth_token = token; end,
     set_feature = function(name, session) session.jitsi_meet_context_features = { [name] = true }; end,
     set_password = function(password, _, room) room:set_password(password); end,
+    set_meeting_id = function(meeting_id, _, room) room._data.meetingId = meeting_id; end,
     set_members_only = function(_, _, room) room:set_members_only(true); end,
     close_poll = function(poll_id, _, room) room.polls.by_id[poll_id].closed = true; end,
     add_poll = function(bytes, _, room)
