@@ -83,7 +83,7 @@ TEST_PACKAGES = $(BUILD_PACKAGES) $(GATE_PACKAGES) $(BENCH_PACKAGES) $(CLOUD_PAC
 	$(FRONT_PACKAGES) \
 	prometheus promtool:prometheus kubectl:kubernetes-client chromium chromedriver:chromium-driver firefox-esr \
 	javac:default-jdk-headless mvn:maven npm ffmpeg faketime pebble certbot keepalived nft:nftables certutil:libnss3-tools pgrep:procps \
-	debootstrap systemd-nspawn:systemd-container /var/lib/dpkg/info/python3-venv.list:python3-venv \
+	debootstrap lintian systemd-nspawn:systemd-container /var/lib/dpkg/info/python3-venv.list:python3-venv \
 	$(call PYTHON_MODULES,aiohttp aiortc socketio)
 
 help: ## List the targets
@@ -288,7 +288,7 @@ dist: pgo package-tools sbom-tool ## Like package, with the profile-guided optim
 	.ci/package dist
 
 package-shard: ## Build only the Debian package for the shards in target/package (does not need Rust)
-	@.ci/need dpkg-deb:dpkg
+	@.ci/need dpkg-deb:dpkg python3
 	.ci/packaging/shard
 
 package-kubernetes: helm ## Write the Helm chart and install.yaml to target/package (IMAGE=… sets their image repository)

@@ -3,6 +3,7 @@
 pub(crate) mod ctl;
 mod glibc_tunables;
 mod help;
+mod hints;
 mod init;
 mod shard_files;
 
@@ -181,7 +182,9 @@ fn execute(
 ) -> ExitCode {
     let command = match Cli::try_parse_from(args) {
         Ok(cli) => cli.command,
-        Err(error) => {
+        Err(mut error) => {
+            hints::suggest_ctl(&Cli::command(), &mut error);
+
             // clap reports --help and --version as errors, but they go to stdout and count as success.
             let _ = error.print();
             return if error.use_stderr() { ExitCode::from(EXIT_USAGE) } else { ExitCode::SUCCESS };
@@ -208,7 +211,7 @@ fn execute(
             return report_write(shard_files::write(&directory), "the shard's files", err);
         }
         Command::Completions { shell } => {
-            clap_complete::generate(shell, &mut Cli::command(), "roompin-proxy", out);
+            let _ = out.write_all(hints::completions(shell, &mut Cli::command()).as_bytes());
             return ExitCode::SUCCESS;
         }
     };

@@ -118,6 +118,7 @@ pub(super) enum Command {
         rate: Option<NonZeroU32>,
     },
     /// Remove a drain or down override from a shard.
+    #[command(alias = "undrain")]
     Ready(Shard),
     /// Override a shard's weight (its share of new rooms) on all replicas.
     Weight {

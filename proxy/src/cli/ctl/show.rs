@@ -248,9 +248,9 @@ pub(super) fn explain(response: &Value) -> String {
     line("owner", owner_text);
 
     let candidates = list(response, "candidates").map(|candidate| {
-        let full = if candidate["fits"] == false { ", full" } else { "" };
+        let excess = if candidate["fits"] == false { ", above its share" } else { "" };
         format!(
-            "{} ({} of {} rooms{full})",
+            "{} ({} of {} rooms{excess})",
             cell(&candidate["shard"]),
             cell(&candidate["rooms"]),
             cell(&candidate["bound"])

@@ -39,3 +39,28 @@ fn sections_without_a_path_use_the_directories_of_systemd() {
     let by_hand = command.env_remove("STATE_DIRECTORY").output().unwrap();
     assert!(String::from_utf8_lossy(&by_hand.stdout).contains("pins in its StateDirectory instead"), "{by_hand:?}");
 }
+
+#[test]
+fn bash_completes_subcommands_and_options() {
+    let script = r#"source <("$0" completions bash)
+        COMP_WORDS=(roompin-proxy "$@") COMP_CWORD=$#
+        $(complete -p roompin-proxy | grep -oP -- '-F \K\S+') roompin-proxy "${COMP_WORDS[-1]}" "${COMP_WORDS[-2]}"
+        echo "${COMPREPLY[*]}""#;
+
+    for (typed, expected) in
+        [("ct", "ctl"), ("ctl sta", "status"), ("init --ac", "--acme"), ("ctl status --wa", "--wait")]
+    {
+        let mut bash = Command::new("bash");
+        let output =
+            bash.args(["-c", script, env!("CARGO_BIN_EXE_roompin-proxy")]).args(typed.split(' ')).output().unwrap();
+        assert_eq!(String::from_utf8_lossy(&output.stdout).trim(), expected, "{typed}: {output:?}");
+    }
+}
+
+#[test]
+fn command_without_ctl_names_the_right_one() {
+    for (typed, expected) in [("status", "'ctl status'"), ("undrain", "'ctl ready'"), ("chek", "'check'")] {
+        let output = Command::new(env!("CARGO_BIN_EXE_roompin-proxy")).arg(typed).output().unwrap();
+        assert!(String::from_utf8_lossy(&output.stderr).contains(expected), "{output:?}");
+    }
+}
