@@ -277,7 +277,15 @@ scenario("content returns with the participants, and reaches neither the log nor
 
 scenario("status names an internal that the application lacks", async (meeting, ann) => {
   const eve = await meeting.person("eve");
-  await eve.page.addInitScript("const timer = setInterval(() => delete window.APP?.store?.getState()['features/chat'].isLobbyChatActive, 20)");
+
+  // The application sets this field again at times, so each read has to remove it.
+  await eve.page.addInitScript(`const timer = setInterval(() => {
+    const store = window.APP?.store, getState = store?.getState;
+    if (!store) return;
+
+    clearInterval(timer);
+    store.getState = () => (delete getState()["features/chat"].isLobbyChatActive, getState());
+  }, 20)`);
   await eve.open(meeting.room);
   await until(() => `the finding:\n${site.status()}`, () => /page script/.test(site.status()));
 

@@ -1,8 +1,7 @@
 //! Finds the shard for a bridge WebSocket.
 //!
-//! The URL of such a WebSocket contains the bridge's `server-id` but no room. If the bridges keep the default
-//! `server-id`, the URL does not identify the shard either. In that case the shards are tried in turn, which works
-//! because a bridge rejects conferences that it does not host.
+//! The URL of such a WebSocket contains the bridge's `server-id` but no room. If that ID names no shard, as with Jitsi's
+//! defaults, the shards are tried in turn. That works because a bridge rejects conferences that it does not host.
 
 use std::sync::Once;
 
@@ -30,7 +29,7 @@ impl Routing {
     /// Returns the shard that a bridge belongs to if that shard still serves its rooms, or else any shard.
     pub(super) fn bridge_shard(&self, id: &str, releases: &Releases) -> Option<(ShardId, PinOutcome)> {
         let shards = self.router.shards();
-        if id == DEFAULT_SERVER_ID {
+        if id == DEFAULT_SERVER_ID || (shards.len() > 1 && shards.of_bridge(id).is_none()) {
             let draining = || shards.iter().find(|shard| self.serves_rooms(shard)).map(|shard| shard.id);
             return Some((self.any_shard(releases).or_else(draining)?, PinOutcome::SearchesBridge));
         }
@@ -39,7 +38,7 @@ impl Routing {
         Some((own.or_else(|| self.any_shard(releases))?, PinOutcome::Roomless))
     }
 
-    /// Returns the next shard to try after those in `tried` have rejected a WebSocket for the default `server-id`.
+    /// Returns the next shard to try after those in `tried` have rejected a WebSocket whose ID names no shard.
     pub fn next_bridge_shard(&self, routed: &Routed, tried: &[ShardId]) -> Option<Routed> {
         static WARNING: Once = Once::new();
 
@@ -53,7 +52,7 @@ impl Routing {
 
         WARNING.call_once(|| {
             common::warn!(
-                "a bridge has the server-id {DEFAULT_SERVER_ID}, so its WebSockets must be tried on up to \
+                "the server-id of a bridge names no shard, so its WebSockets must be tried on up to \
                  {MAX_SEARCHED_SHARDS} shards; set videobridge.websockets.server-id to the name of its shard, and use \
                  that name in the colibri-ws location of the shard's nginx"
             );

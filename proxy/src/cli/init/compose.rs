@@ -37,6 +37,7 @@ struct Pair {
 pub(super) fn initialise(options: &Init, path: &Path, out: &mut impl Write) -> Result<(), InitError> {
     let pair = pair(options).map_err(InitError::Usage)?;
     let project = Project::parse(&read_input()?).map_err(InitError::Usage)?;
+    let options = &Init { site: project.site(&options.site), ..options.clone() };
     let directory = Directory::open(path)?;
 
     let mut obstacles = project.obstacles(pair.is_some());
@@ -48,8 +49,9 @@ pub(super) fn initialise(options: &Init, path: &Path, out: &mut impl Write) -> R
     }
 
     let mut report = String::new();
-    let configuration = match directory.configuration()? {
-        Some(existing) => text::replace_hosts(&existing, &project, pair).map_err(InitError::File)?,
+    let existing = directory.configuration()?;
+    let configuration = match &existing {
+        Some(existing) => text::replace_hosts(existing, &project, pair).map_err(InitError::File)?,
         None => new_configuration(options, &project, pair, &mut report)?,
     };
     if let Some(error) = check_without_files(&configuration).0.first() {
@@ -61,7 +63,7 @@ pub(super) fn initialise(options: &Init, path: &Path, out: &mut impl Write) -> R
     for note in project.notes(pair.is_some()) {
         let _ = writeln!(report, "Note: {note}");
     }
-    let _ = write!(out, "{report}{}", text::NEXT_STEPS);
+    let _ = write!(out, "{report}{}", text::next_steps(&project, existing.is_none()));
     Ok(())
 }
 
@@ -114,7 +116,7 @@ fn new_configuration(
     let web = ShardArgument { name: None, host: own_address().to_string(), port: None };
     let site = super::inspect(&Init { shards: vec![web], ..options.clone() }).map_err(|error| match error {
         InitError::Shards(text) => InitError::Shards(format!(
-            "{text}\nJitsi must be running, and this command needs the network of its service {}: see {GUIDE}.",
+            "{text}\nThis command inspects the running site, through the network of its service {}: see {GUIDE}.",
             project.web
         )),
         other => other,

@@ -20,7 +20,7 @@ use super::{
 /// one at a time, and an operator also changes one shard at a time.
 const CHANGE_DELAY: Duration = Duration::from_secs(60);
 const CONFIGURE_ALIKE: &str = "Configure all shards alike, because a room can open on any of them.";
-const COPY_ACCOUNTS: &str = "Copy the accounts to all shards: docs/install-debian.md#accounts-and-settings.";
+const COPY_ACCOUNTS: &str = "Run the same prosodyctl commands on all shards, so that they have the same accounts.";
 
 /// The names of shards by a value that they have in common.
 type Groups<'a> = BTreeMap<String, Vec<&'a str>>;

@@ -143,7 +143,7 @@ async fn haproxy_learns_the_rooms_of_tenants_if_keys_have_no_tenant() {
 }
 
 #[tokio::test]
-async fn websocket_for_the_default_server_id_finds_its_bridge() {
+async fn websocket_whose_server_id_names_no_shard_finds_its_bridge() {
     // Like a bridge, each shard accepts only the conference that it hosts.
     let hosting = async |conference: &'static str| {
         RawShard::start(move |mut wire, head| async move {
@@ -154,15 +154,17 @@ async fn websocket_for_the_default_server_id_finds_its_bridge() {
     };
     let (a, b, c) = (hosting("/in-a/").await, hosting("/in-b/").await, hosting("/in-default/").await);
     let proxy = TestProxy::for_shards(&[("a", a.addr), ("b", b.addr), ("default", c.addr)], "").await;
-    let open = async |conference: &str| {
-        let target = format!("/colibri-ws/default-id/{conference}/endpoint?pwd=x");
+    let open = async |id: &str, conference: &str| {
+        let target = format!("/colibri-ws/{id}/{conference}/endpoint?pwd=x");
         proxy.send_raw(upgrade("a", "").replace("/xmpp-websocket?room=a", &target)).await
     };
-    assert_eq!(open("unknown").await.status, 403);
+    assert_eq!(open("default-id", "unknown").await.status, 403);
     assert_eq!([&a, &b, &c].map(|shard| shard.heads().len()), [1; 3]);
-    for shard in ["a", "b", "default"] {
-        let response = open(&format!("in-{shard}")).await;
-        assert_eq!((response.status, response.header("x-jitsi-shard")), (101, Some(shard)));
+    for id in ["default-id", "172.18.0.4", "jvb"] {
+        for shard in ["a", "b", "default"] {
+            let response = open(id, &format!("in-{shard}")).await;
+            assert_eq!((response.status, response.header("x-jitsi-shard")), (101, Some(shard)), "{id}");
+        }
     }
     proxy.until_logged(&["WARN", "videobridge.websockets.server-id"]).await;
     assert_eq!(proxy.process.log().matches("videobridge.websockets.server-id").count(), 1);

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use serde::Deserialize;
 
 use super::GUIDE;
+use crate::cli::init::args::SiteName;
 
 /// The services that the override file adds.
 const OWN_SERVICES: [&str; 2] = ["roompin", "roompin-files"];
@@ -112,6 +113,12 @@ impl Project {
     pub(super) fn alias(&self, role: &str) -> String {
         let name: String = self.name.chars().filter(char::is_ascii_alphanumeric).take(40).collect();
         format!("{role}-of-{name}")
+    }
+
+    /// Returns the site with the port and the path of `PUBLIC_URL`, if that has the same host.
+    pub(super) fn site(&self, given: &SiteName) -> SiteName {
+        let public = SiteName::parse(self.services[&self.web].variable("PUBLIC_URL")).ok();
+        public.filter(|public| public.host == given.host).unwrap_or_else(|| given.clone())
     }
 
     /// Returns the port of the host at which the web server receives plain HTTP.

@@ -2,6 +2,7 @@ use clap::Parser;
 use serde_json::{Value, json};
 
 use super::{directory::activation, *};
+use crate::cli::init::args::SiteName;
 
 const PAIR: Pair = Pair { own: Ipv4Addr::new(10, 0, 0, 12), other: Ipv4Addr::new(10, 0, 0, 11), is_first: false };
 
@@ -31,6 +32,16 @@ fn services_and_their_network_are_found_among_others() {
 
     let Project { web, prosody, network, .. } = project.unwrap();
     assert_eq!([web, prosody, network], ["meet", "prosody", "meet.jitsi"]);
+}
+
+#[test]
+fn port_of_the_site_comes_from_the_project() {
+    let project = project(&json!({"web": {"environment": {"PUBLIC_URL": "https://meet.example.org:8443/"}}})).unwrap();
+
+    for (given, expected) in [("meet.example.org", "meet.example.org:8443"), ("other.example.org", "other.example.org")]
+    {
+        assert_eq!(project.site(&SiteName::parse(given).unwrap()).authority(), expected);
+    }
 }
 
 #[test]

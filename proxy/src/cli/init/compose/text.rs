@@ -6,14 +6,24 @@ use crate::cli::init::template::{HEADER, scalar};
 const BEGIN: &str = "# BEGIN hosts. 'roompin-proxy init' replaces these lines.";
 const END: &str = "# END hosts";
 
-pub(super) const NEXT_STEPS: &str = "\
-Wrote roompin.yml and the directory roompin, and added the file to COMPOSE_FILE in .env.
-If you start Jitsi with -f, add '-f roompin.yml' after the other files in every command.
+pub(super) fn next_steps(project: &Project, is_first_run: bool) -> String {
+    let (effect, first_command) = if is_first_run {
+        // Otherwise, the proxy's container would take the address of one of those that are replaced.
+        ("interrupt running meetings once", format!("docker compose up --detach {} && ", project.web))
+    } else {
+        ("keep calls running", String::new())
+    };
 
-The containers have not changed yet. The first run of the next command interrupts running meetings.
-  docker compose up --detach
-  docker compose exec roompin roompin-proxy ctl status --wait
-";
+    format!(
+        "Wrote roompin.yml and the directory roompin. COMPOSE_FILE in .env names that file.\n\
+         If you start Jitsi with -f, add '-f roompin.yml' after the other files in every command.\n\n\
+         The containers have not changed yet. The next commands {effect}.\n  \
+         {first_command}docker compose up --detach\n  \
+         docker compose exec roompin roompin-proxy ctl status --wait\n\
+         If an nginx in another container forwards to {}, reload it then, because the address can change.\n",
+        project.web
+    )
+}
 
 pub(super) fn configuration(project: &Project, pair: Option<Pair>, meetings: &str) -> String {
     format!(
