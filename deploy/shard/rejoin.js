@@ -711,12 +711,16 @@ function explainLock() {
 }
 
 var OVERLAP = 10000;
-var CONFIRMATION_DELAY = 1000;
+var MAX_UNCERTAINTY = 1500;
+var PING_INTERVAL = 500;
+var MIN_REJOIN_TIME = 500;
 var CHECK_INTERVAL = 50;
 
 /**
- * `voices` has the elements that play the old call, each with its participant's former ID.
- * @typedef {{ move: Move, peer: RTCPeerConnection, voices: { id: string, element: HTMLAudioElement }[], timer: number }} Overlap
+ * `voices` has the elements that play the old call, each with its participant's former ID. The page knows of everything
+ * that has happened in the meeting until `knownUntil`.
+ * @typedef {{ move: Move, peer: RTCPeerConnection, voices: { id: string, element: HTMLAudioElement }[], timer: number,
+ *   knownUntil: number, pingedAt: number }} Overlap
  */
 
 /** @type {{ current?: Overlap }} */
@@ -733,16 +737,34 @@ function endOverlap() {
   current.voices.forEach(function (voice) { voice.element.srcObject = null; });
 }
 
-/** @param {Move} move @returns {boolean} */
-function mayContinue(move) {
-  var conference = joinedConference(), rules = currentRules(conference);
-  if (Date.now() - move.at > OVERLAP || isPrompting() || Object.keys(MEDIA).some(isModerated)) return false;
+/** @param {any} conference @param {Move} move @returns {boolean} */
+function isUnchanged(conference, move) {
+  var rules = currentRules(conference);
+  if (!rules || rules.id !== move.rules || usesEncryption(conference)) return false;
 
-  if (state.name === 'meeting' || state.name === 'verifying' && rules) {
-    var isObjected = conference && (hasObjection(conference, 'overlap') || hasObjection(conference, 'share'));
-    return Boolean(rules && rules.id === move.rules) && !isObjected;
-  }
-  return state.name === 'rejoining' || state.name === 'verifying' && Date.now() - state.since < CONFIRMATION_DELAY;
+  return !hasObjection(conference, 'overlap') && !hasObjection(conference, 'share');
+}
+
+/** @param {Overlap} current @param {any} conference @returns {void} */
+function askForNews(current, conference) {
+  var sentAt = Date.now();
+  if (sentAt - current.pingedAt < PING_INTERVAL) return;
+
+  current.pingedAt = sentAt;
+  conference.xmpp.connection.ping.ping(conference.xmpp.connection.pingDomain, function () { current.knownUntil = sentAt; }, ignore, MAX_UNCERTAINTY);
+}
+
+/** @param {Overlap} current @returns {boolean} */
+function mayContinue(current) {
+  var conference = joinedConference(), isLate = Date.now() > Math.min(current.move.at + OVERLAP, current.knownUntil + MAX_UNCERTAINTY);
+  if (isLate || isPrompting() || Object.keys(MEDIA).some(isModerated)) return false;
+  if (state.name === 'rejoining' || state.name === 'verifying' && !currentRules(conference)) return true;
+
+  var isInRoom = state.name === 'meeting' || state.name === 'verifying';
+  if (!isInRoom || !isUnchanged(conference, current.move)) return false;
+
+  askForNews(current, conference);
+  return true;
 }
 
 /** @returns {MediaStreamTrack | undefined} */
@@ -766,7 +788,7 @@ function heardOnNewCall(conference) {
 
 /** @param {Overlap} current @returns {boolean} */
 function continueOverlap(current) {
-  if (!mayContinue(current.move)) return false;
+  if (!mayContinue(current)) return false;
 
   var microphone = openMicrophone();
   current.peer.getSenders().forEach(function (sender) {
@@ -801,8 +823,12 @@ function startOverlap(conference, move) {
     && !feature('base/config').iAmRecorder;
   if (!isKnown || !peer || peer.connectionState !== 'connected' || mayHaveStopped(conference).indexOf('share') >= 0) return;
 
-  var current = { move: move, peer: peer, voices: /** @type {Overlap['voices']} */ ([]), timer: setInterval(watchOverlap, CHECK_INTERVAL) };
+  /** @type {Overlap} */
+  var current = {
+    move: move, peer: peer, voices: [], timer: setInterval(watchOverlap, CHECK_INTERVAL), knownUntil: move.at + MIN_REJOIN_TIME, pingedAt: 0
+  };
   overlap.current = current;
+
   peer.close = ignore;
 
   feature('base/tracks').forEach(function (/** @type {any} */ entry) {

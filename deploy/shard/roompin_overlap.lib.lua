@@ -15,6 +15,8 @@ local COLIBRI = "jitsi:colibri2";
 local OVERLAP = 10;
 -- Seconds within which a Jicofo that stops has left the brewery. The brewery then refuses its request.
 local STOP_DELAY = 2;
+-- Seconds after Prosody's start within which Jicofo has reconnected, and ends the calls that it had before.
+local RECONNECT_WINDOW = 30;
 
 ---@class Delay
 ---@field endpoints table<string, boolean?> The participants whose sessions have been closed.
@@ -23,6 +25,10 @@ local STOP_DELAY = 2;
 -- The delays by the ID of their conference.
 ---@type table<string, Delay?>
 local delays = {};
+
+-- The conferences that were created during RECONNECT_WINDOW, by their IDs.
+---@type table<string, boolean?>
+local recent = {};
 
 ---@type Tracker
 local tracker;
@@ -89,6 +95,11 @@ local function has_call(meeting_id)
     return false;
 end
 
+---@return boolean
+local function has_just_started()
+    return os.time() - prosody.start_time < RECONNECT_WINDOW;
+end
+
 --- Returns the delay that applies to a request.
 ---@param request table
 ---@param meeting_id string
@@ -96,9 +107,14 @@ end
 local function delay_for(request, meeting_id)
     local delay = delays[meeting_id];
 
-    -- A Jicofo that stops takes its bridges for lost, and sometimes ends their calls before it has disconnected.
     if request.attr.expire == "true" then
-        return delay or has_call(meeting_id) and start_delay(meeting_id, STOP_DELAY) or nil;
+        if delay then return delay; end
+
+        -- A Jicofo that stops takes its bridges for lost, and sometimes ends their calls before it has disconnected.
+        if has_call(meeting_id) then return start_delay(meeting_id, STOP_DELAY); end
+
+        local is_from_before_restart = has_just_started() and not recent[meeting_id];
+        return is_from_before_restart and start_delay(meeting_id, OVERLAP) or nil;
     end
 
     for _, child in ipairs(request.tags) do
@@ -120,7 +136,10 @@ function overlap.handle_request(events, event)
     if not request or not meeting_id or not rooms.is_admin(stanza.attr.from) then return nil; end
 
     -- The bridge refuses a second conference with the same ID.
-    if request.attr.create == "true" then return release(meeting_id, delays[meeting_id]); end
+    if request.attr.create == "true" then
+        recent[meeting_id] = has_just_started() or nil;
+        return release(meeting_id, delays[meeting_id]);
+    end
 
     local delay = delay_for(request, meeting_id);
     if not delay then return nil; end

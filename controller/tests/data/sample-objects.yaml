@@ -667,7 +667,7 @@ apiVersion: apps/v1
 kind: Deployment
 metadata:
   annotations:
-    apps.jit.si/signalling-revision: 5af331a49203b0f7-55821e3e6e5293d2
+    apps.jit.si/signalling-revision: 5af331a49203b0f7-2784b99e86c99352
   labels:
     app.kubernetes.io/component: jicofo
     app.kubernetes.io/instance: jitsi-sample-0
@@ -707,7 +707,7 @@ spec:
         app.kubernetes.io/part-of: jitsi
         apps.jit.si/jitsi: jitsi-sample
         apps.jit.si/shard: jitsi-sample-0
-        apps.jit.si/signalling: 5af331a49203b0f7-55821e3e6e5293d2
+        apps.jit.si/signalling: 5af331a49203b0f7-2784b99e86c99352
     spec:
       affinity:
         podAffinity:
@@ -727,7 +727,7 @@ spec:
                 - key: apps.jit.si/signalling
                   operator: In
                   values:
-                  - 5af331a49203b0f7-55821e3e6e5293d2
+                  - 5af331a49203b0f7-2784b99e86c99352
               topologyKey: kubernetes.io/hostname
             weight: 100
         podAntiAffinity:
@@ -776,7 +776,7 @@ spec:
                 - key: apps.jit.si/signalling
                   operator: In
                   values:
-                  - 5af331a49203b0f7-55821e3e6e5293d2
+                  - 5af331a49203b0f7-2784b99e86c99352
               topologyKey: kubernetes.io/hostname
             weight: 10
           - podAffinityTerm:
@@ -793,7 +793,7 @@ spec:
                 - key: apps.jit.si/signalling
                   operator: In
                   values:
-                  - 5af331a49203b0f7-55821e3e6e5293d2
+                  - 5af331a49203b0f7-2784b99e86c99352
               topologyKey: topology.kubernetes.io/zone
             weight: 5
       automountServiceAccountToken: false
@@ -928,7 +928,7 @@ spec:
         app.kubernetes.io/part-of: jitsi
         apps.jit.si/jitsi: jitsi-sample
         apps.jit.si/shard: jitsi-sample-0
-        apps.jit.si/signalling: 5af331a49203b0f7-55821e3e6e5293d2
+        apps.jit.si/signalling: 5af331a49203b0f7-2784b99e86c99352
     spec:
       affinity:
         podAffinity:
@@ -948,7 +948,7 @@ spec:
                 - key: apps.jit.si/signalling
                   operator: In
                   values:
-                  - 5af331a49203b0f7-55821e3e6e5293d2
+                  - 5af331a49203b0f7-2784b99e86c99352
               topologyKey: kubernetes.io/hostname
             weight: 100
         podAntiAffinity:
@@ -997,7 +997,7 @@ spec:
                 - key: apps.jit.si/signalling
                   operator: In
                   values:
-                  - 5af331a49203b0f7-55821e3e6e5293d2
+                  - 5af331a49203b0f7-2784b99e86c99352
               topologyKey: kubernetes.io/hostname
             weight: 10
           - podAffinityTerm:
@@ -1014,7 +1014,7 @@ spec:
                 - key: apps.jit.si/signalling
                   operator: In
                   values:
-                  - 5af331a49203b0f7-55821e3e6e5293d2
+                  - 5af331a49203b0f7-2784b99e86c99352
               topologyKey: topology.kubernetes.io/zone
             weight: 5
       automountServiceAccountToken: false
@@ -1743,12 +1743,16 @@ spec:
             }
 
             var OVERLAP = 10000;
-            var CONFIRMATION_DELAY = 1000;
+            var MAX_UNCERTAINTY = 1500;
+            var PING_INTERVAL = 500;
+            var MIN_REJOIN_TIME = 500;
             var CHECK_INTERVAL = 50;
 
             /**
-             * `voices` has the elements that play the old call, each with its participant's former ID.
-             * @typedef {{ move: Move, peer: RTCPeerConnection, voices: { id: string, element: HTMLAudioElement }[], timer: number }} Overlap
+             * `voices` has the elements that play the old call, each with its participant's former ID. The page knows of everything
+             * that has happened in the meeting until `knownUntil`.
+             * @typedef {{ move: Move, peer: RTCPeerConnection, voices: { id: string, element: HTMLAudioElement }[], timer: number,
+             *   knownUntil: number, pingedAt: number }} Overlap
              */
 
             /** @type {{ current?: Overlap }} */
@@ -1765,16 +1769,34 @@ spec:
               current.voices.forEach(function (voice) { voice.element.srcObject = null; });
             }
 
-            /** @param {Move} move @returns {boolean} */
-            function mayContinue(move) {
-              var conference = joinedConference(), rules = currentRules(conference);
-              if (Date.now() - move.at > OVERLAP || isPrompting() || Object.keys(MEDIA).some(isModerated)) return false;
+            /** @param {any} conference @param {Move} move @returns {boolean} */
+            function isUnchanged(conference, move) {
+              var rules = currentRules(conference);
+              if (!rules || rules.id !== move.rules || usesEncryption(conference)) return false;
 
-              if (state.name === 'meeting' || state.name === 'verifying' && rules) {
-                var isObjected = conference && (hasObjection(conference, 'overlap') || hasObjection(conference, 'share'));
-                return Boolean(rules && rules.id === move.rules) && !isObjected;
-              }
-              return state.name === 'rejoining' || state.name === 'verifying' && Date.now() - state.since < CONFIRMATION_DELAY;
+              return !hasObjection(conference, 'overlap') && !hasObjection(conference, 'share');
+            }
+
+            /** @param {Overlap} current @param {any} conference @returns {void} */
+            function askForNews(current, conference) {
+              var sentAt = Date.now();
+              if (sentAt - current.pingedAt < PING_INTERVAL) return;
+
+              current.pingedAt = sentAt;
+              conference.xmpp.connection.ping.ping(conference.xmpp.connection.pingDomain, function () { current.knownUntil = sentAt; }, ignore, MAX_UNCERTAINTY);
+            }
+
+            /** @param {Overlap} current @returns {boolean} */
+            function mayContinue(current) {
+              var conference = joinedConference(), isLate = Date.now() > Math.min(current.move.at + OVERLAP, current.knownUntil + MAX_UNCERTAINTY);
+              if (isLate || isPrompting() || Object.keys(MEDIA).some(isModerated)) return false;
+              if (state.name === 'rejoining' || state.name === 'verifying' && !currentRules(conference)) return true;
+
+              var isInRoom = state.name === 'meeting' || state.name === 'verifying';
+              if (!isInRoom || !isUnchanged(conference, current.move)) return false;
+
+              askForNews(current, conference);
+              return true;
             }
 
             /** @returns {MediaStreamTrack | undefined} */
@@ -1798,7 +1820,7 @@ spec:
 
             /** @param {Overlap} current @returns {boolean} */
             function continueOverlap(current) {
-              if (!mayContinue(current.move)) return false;
+              if (!mayContinue(current)) return false;
 
               var microphone = openMicrophone();
               current.peer.getSenders().forEach(function (sender) {
@@ -1833,8 +1855,12 @@ spec:
                 && !feature('base/config').iAmRecorder;
               if (!isKnown || !peer || peer.connectionState !== 'connected' || mayHaveStopped(conference).indexOf('share') >= 0) return;
 
-              var current = { move: move, peer: peer, voices: /** @type {Overlap['voices']} */ ([]), timer: setInterval(watchOverlap, CHECK_INTERVAL) };
+              /** @type {Overlap} */
+              var current = {
+                move: move, peer: peer, voices: [], timer: setInterval(watchOverlap, CHECK_INTERVAL), knownUntil: move.at + MIN_REJOIN_TIME, pingedAt: 0
+              };
               overlap.current = current;
+
               peer.close = ignore;
 
               feature('base/tracks').forEach(function (/** @type {any} */ entry) {
@@ -3446,7 +3472,7 @@ spec:
             - key: apps.jit.si/signalling
               operator: In
               values:
-              - 5af331a49203b0f7-55821e3e6e5293d2
+              - 5af331a49203b0f7-2784b99e86c99352
           topologyKey: kubernetes.io/hostname
         weight: 20
     podAntiAffinity:
@@ -3691,7 +3717,7 @@ spec:
             - key: apps.jit.si/signalling
               operator: In
               values:
-              - 5af331a49203b0f7-55821e3e6e5293d2
+              - 5af331a49203b0f7-2784b99e86c99352
           topologyKey: kubernetes.io/hostname
         weight: 20
     podAntiAffinity:
@@ -4348,7 +4374,7 @@ apiVersion: apps/v1
 kind: StatefulSet
 metadata:
   annotations:
-    apps.jit.si/signalling-revision: 5af331a49203b0f7-55821e3e6e5293d2
+    apps.jit.si/signalling-revision: 5af331a49203b0f7-2784b99e86c99352
   labels:
     app.kubernetes.io/component: prosody
     app.kubernetes.io/instance: jitsi-sample-0
@@ -4377,7 +4403,7 @@ spec:
     metadata:
       annotations:
         apps.jit.si/env-checksum: 29b749e20ec657bb
-        apps.jit.si/module-checksum: 0916f9c7a3a743cc
+        apps.jit.si/module-checksum: a1a8fc9b018da301
         cluster-autoscaler.kubernetes.io/safe-to-evict: "false"
         karpenter.sh/do-not-disrupt: "true"
       labels:
@@ -4388,7 +4414,7 @@ spec:
         app.kubernetes.io/part-of: jitsi
         apps.jit.si/jitsi: jitsi-sample
         apps.jit.si/shard: jitsi-sample-0
-        apps.jit.si/signalling: 5af331a49203b0f7-55821e3e6e5293d2
+        apps.jit.si/signalling: 5af331a49203b0f7-2784b99e86c99352
     spec:
       affinity:
         podAffinity:
@@ -4408,7 +4434,7 @@ spec:
                 - key: apps.jit.si/signalling
                   operator: In
                   values:
-                  - 5af331a49203b0f7-55821e3e6e5293d2
+                  - 5af331a49203b0f7-2784b99e86c99352
               topologyKey: kubernetes.io/hostname
             weight: 100
         podAntiAffinity:
@@ -4457,7 +4483,7 @@ spec:
                 - key: apps.jit.si/signalling
                   operator: In
                   values:
-                  - 5af331a49203b0f7-55821e3e6e5293d2
+                  - 5af331a49203b0f7-2784b99e86c99352
               topologyKey: kubernetes.io/hostname
             weight: 10
           - podAffinityTerm:
@@ -4474,7 +4500,7 @@ spec:
                 - key: apps.jit.si/signalling
                   operator: In
                   values:
-                  - 5af331a49203b0f7-55821e3e6e5293d2
+                  - 5af331a49203b0f7-2784b99e86c99352
               topologyKey: topology.kubernetes.io/zone
             weight: 5
       automountServiceAccountToken: false

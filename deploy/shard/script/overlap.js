@@ -3,20 +3,25 @@
 import { feature, guarded, ignore, joinedConference, missing, page } from './application.js';
 import { formerId, hasObjection } from './consent.js';
 import { mayHaveStopped } from './moderation.js';
-import { currentRules } from './session.js';
+import { currentRules, usesEncryption } from './session.js';
 import { isPrompting, state } from './states.js';
 import { MEDIA, isModerated, ownTracks, sharedSound } from './tracks.js';
 /** @import { Move } from './application.js' */
 
 // Milliseconds after the request to rejoin at which the old call ends. The old shard waits for as long.
 const OVERLAP = 10000;
-// Milliseconds after a join within which the shard module announces the rules.
-const CONFIRMATION_DELAY = 1000;
+// Milliseconds for which a page may have missed a moderator's action. It pings the server to learn that it has not.
+const MAX_UNCERTAINTY = 1500;
+const PING_INTERVAL = 500;
+// Milliseconds after the request in which nobody can have rejoined and acted.
+const MIN_REJOIN_TIME = 500;
 const CHECK_INTERVAL = 50;
 
 /**
- * `voices` has the elements that play the old call, each with its participant's former ID.
- * @typedef {{ move: Move, peer: RTCPeerConnection, voices: { id: string, element: HTMLAudioElement }[], timer: number }} Overlap
+ * `voices` has the elements that play the old call, each with its participant's former ID. The page knows of everything
+ * that has happened in the meeting until `knownUntil`.
+ * @typedef {{ move: Move, peer: RTCPeerConnection, voices: { id: string, element: HTMLAudioElement }[], timer: number,
+ *   knownUntil: number, pingedAt: number }} Overlap
  */
 
 /** @type {{ current?: Overlap }} */
@@ -33,18 +38,37 @@ export function endOverlap() {
   current.voices.forEach(function (voice) { voice.element.srcObject = null; });
 }
 
-/** @param {Move} move @returns {boolean} */
-function mayContinue(move) {
-  const conference = joinedConference(), rules = currentRules(conference);
-  if (Date.now() - move.at > OVERLAP || isPrompting() || Object.keys(MEDIA).some(isModerated)) return false;
+// Each kick, and each change of the password, the lobby or the moderation, gives the rules a new ID. A page that may have
+// lost a moderator's action objects to the share.
+/** @param {any} conference @param {Move} move @returns {boolean} */
+function isUnchanged(conference, move) {
+  const rules = currentRules(conference);
+  if (!rules || rules.id !== move.rules || usesEncryption(conference)) return false;
 
-  // Each kick, and each change of the password, the lobby or the moderation, gives the rules a new ID. A page that
-  // may have lost a moderator's action objects to the share.
-  if (state.name === 'meeting' || state.name === 'verifying' && rules) {
-    const isObjected = conference && (hasObjection(conference, 'overlap') || hasObjection(conference, 'share'));
-    return Boolean(rules && rules.id === move.rules) && !isObjected;
-  }
-  return state.name === 'rejoining' || state.name === 'verifying' && Date.now() - state.since < CONFIRMATION_DELAY;
+  return !hasObjection(conference, 'overlap') && !hasObjection(conference, 'share');
+}
+
+// Stanzas stay in order, so a response shows that the page has received whatever was sent before the ping.
+/** @param {Overlap} current @param {any} conference @returns {void} */
+function askForNews(current, conference) {
+  const sentAt = Date.now();
+  if (sentAt - current.pingedAt < PING_INTERVAL) return;
+
+  current.pingedAt = sentAt;
+  conference.xmpp.connection.ping.ping(conference.xmpp.connection.pingDomain, function () { current.knownUntil = sentAt; }, ignore, MAX_UNCERTAINTY);
+}
+
+/** @param {Overlap} current @returns {boolean} */
+function mayContinue(current) {
+  const conference = joinedConference(), isLate = Date.now() > Math.min(current.move.at + OVERLAP, current.knownUntil + MAX_UNCERTAINTY);
+  if (isLate || isPrompting() || Object.keys(MEDIA).some(isModerated)) return false;
+  if (state.name === 'rejoining' || state.name === 'verifying' && !currentRules(conference)) return true;
+
+  const isInRoom = state.name === 'meeting' || state.name === 'verifying';
+  if (!isInRoom || !isUnchanged(conference, current.move)) return false;
+
+  askForNews(current, conference);
+  return true;
 }
 
 // The sound of a share is mixed into the microphone's track.
@@ -69,7 +93,7 @@ function heardOnNewCall(conference) {
 
 /** @param {Overlap} current @returns {boolean} */
 function continueOverlap(current) {
-  if (!mayContinue(current.move)) return false;
+  if (!mayContinue(current)) return false;
 
   const microphone = openMicrophone();
   current.peer.getSenders().forEach(function (sender) {
@@ -106,9 +130,13 @@ export function startOverlap(conference, move) {
     && !feature('base/config').iAmRecorder;
   if (!isKnown || !peer || peer.connectionState !== 'connected' || mayHaveStopped(conference).indexOf('share') >= 0) return;
 
-  // The application closes its connection when it leaves the room.
-  const current = { move: move, peer: peer, voices: /** @type {Overlap['voices']} */ ([]), timer: setInterval(watchOverlap, CHECK_INTERVAL) };
+  /** @type {Overlap} */
+  const current = {
+    move: move, peer: peer, voices: [], timer: setInterval(watchOverlap, CHECK_INTERVAL), knownUntil: move.at + MIN_REJOIN_TIME, pingedAt: 0
+  };
   overlap.current = current;
+
+  // The application closes its connection when it leaves the room.
   peer.close = ignore;
 
   feature('base/tracks').forEach(function (/** @type {any} */ entry) {

@@ -106,7 +106,7 @@ mod tests {
 
     use super::*;
     use crate::{
-        registry::{RegistrySettings, ShardInput, Votes},
+        registry::{ProbeKind, RegistrySettings, ShardInput, Votes},
         shard::{
             ShardSpec, ShardState,
             ShardState::{Down, Draining, Ready},
@@ -186,6 +186,20 @@ mod tests {
             registry.handle(ShardInput::Voted { votes: vec![(name("a"), Votes { down, voters })], replicas: 2 }, NOW);
             assert_eq!(states(&registry), expected, "{down} of {voters}");
         }
+    }
+
+    /// A firewall that drops packets causes no fault of the meeting check.
+    #[test]
+    fn shard_that_may_be_too_open_yields_to_one_that_only_this_replica_cannot_verify() {
+        let mut registry = registry(Fitness::Unverified);
+        registry.set_fitness(vec![(name("b"), Fitness::Suspect("x".into()))], NOW);
+        for _ in 0..10 {
+            registry
+                .handle(ShardInput::Probed { shard: name("a"), probe: ProbeKind::Tcp, result: Err("x".into()) }, NOW);
+        }
+
+        registry.handle(ShardInput::Voted { votes: vec![(name("a"), Votes { down: 1, voters: 2 })], replicas: 2 }, NOW);
+        assert_eq!(states(&registry), [Draining, Draining]);
     }
 
     #[test]

@@ -54,11 +54,10 @@ scenario("iframe API shows and controls the devices during a move", async (meeti
   await ann.until((state) => state.seesCamera);
 
   await moveAndHold(meeting, "join");
-  assert.deepEqual([await muted(), (await bob.state()).sends], [[false, false], "audio"]);
-  await ann.until((state) => state.hearsOldCall === "bob");
+  await bob.until((state) => state.calls === 0, 2500);
+  assert.deepEqual([await muted(), (await bob.state()).sends], [[false, false], ""]);
   await bob.page.evaluate("api.executeCommand('toggleAudio')");
   await until("the mute", async () => (await muted())[0]);
-  await ann.until((state) => state.hearsOldCall === "", 1500);
 
   await each([ann, bob], (person) => person.proceed());
   await bob.until((state) => state.hears === "ann");
@@ -73,11 +72,8 @@ scenario("sound continues through a move, and the first answer has the microphon
   await bob.do("APP.conference.muteVideo(false)");
   await ann.until((state) => state.seesCamera);
 
-  await moveAndHold(meeting, "join");
-  await sleep(2000);
-  assert.deepEqual(await each([ann, bob], async (person) => (await person.state()).hearsOldCall), ["bob", "ann"]);
-
-  await each([ann, bob], (person) => person.proceed());
+  await meeting.move();
+  await each([ann, bob], (person) => person.until((state) => state.calls === 2));
   await meeting.untilBothHear();
   await ann.until((state) => state.seesCamera && state.hearsOldCall === "");
   assert.equal((await bob.state()).firstAnswer, "audio,video");
@@ -99,6 +95,14 @@ for (const [name, action] of [["kicked", "kickParticipant(idOf('bob'))"], ["mute
     await bob.until((state) => !state.receivesOldCall, 1500);
   });
 }
+
+scenario("microphone that is muted during the overlap is not heard on the old call", async (meeting, ann, bob) => {
+  await meeting.move();
+  await ann.until((state) => state.receivesOldCall && state.calls === 2);
+
+  await bob.page.evaluate("api.executeCommand('toggleAudio')");
+  await ann.until((state) => !state.receivesOldCall && state.calls === 2, 1500);
+}, { isEmbedded: true });
 
 scenario("microphone can be changed during a move", async (meeting, ann, bob) => {
   await moveAndHold(meeting, "connect");

@@ -10,8 +10,8 @@ const RUNS = Number(process.env.RUNS ?? 5);
 const SELECTED = new RegExp(process.env.SCENARIO ?? "");
 const ROOM = "board";
 const JAVA = ["jicofo", "jitsi-videobridge"];
-/** Milliseconds after which the shard module has reported a rejoin, the old call has ended, and pages have resumed after a short outage. */
-const SETTLE_DELAY = 10_000;
+/** Milliseconds after which the shard module has reported a rejoin, and pages have resumed after a short outage. */
+const SETTLE_DELAY = 6000;
 const REJOIN_TIMEOUT = 120_000;
 
 const site = new Site({ hasReplica: true });
@@ -19,10 +19,10 @@ const site = new Site({ hasReplica: true });
 /** Each event gets the meeting's shard and the other one. */
 const EVENTS = [
   { name: "an operator moves the room", run: (_, other) => site.pin(ROOM, site.shards.indexOf(other)) },
-  { name: "the same, to a shard's first conference", isCold: true, run: (_, other) => site.pin(ROOM, site.shards.indexOf(other)) },
   { name: "Prosody restarts", run: (shard) => shard.restart("prosody") },
   { name: "Jicofo restarts", run: (shard) => shard.restart("jicofo") },
   { name: "the shard reboots", run: (shard) => shard.stop("SIGTERM") },
+  { name: "the same, to a shard that has just started", isCold: true, run: (shard) => shard.stop("SIGTERM") },
   { name: "Jicofo and the bridge restart", run: (shard) => shard.restart(...JAVA) },
   { name: "the shard is killed", run: (shard) => shard.kill() },
   { name: "the shard is unplugged", run: (shard) => shard.unplug(), leavesDebris: true },
@@ -50,6 +50,7 @@ function untilAllHear() {
 /** Runs `action`, and waits until the meeting works again. A page that reloads stays on its prejoin screen. */
 async function interrupt(action, keepsSessions) {
   await sleep(SETTLE_DELAY);
+  await Promise.all(people.map((person) => person.until((state) => state.calls === 1)));
   await Promise.all(people.map((person) => person.forget()));
   const ids = (await states()).map((state) => state.id);
   assert.equal(site.prediction().continuing, people.length, site.status());

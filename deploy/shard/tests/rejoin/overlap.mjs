@@ -72,6 +72,12 @@ class Caller extends Page {
     await this.run();
   }
 
+  /** The server responds to pings, unless `isStalled` is set. */
+  wait(milliseconds) {
+    super.wait(milliseconds);
+    if (!this.isStalled) this.connection?.pings.splice(0).filter(({ to }) => !to?.endsWith("/focus")).forEach((ping) => ping.respond());
+  }
+
   /** Returns what the old call sends, and whether the page plays it. */
   overlap() {
     const isOpen = this.oldCall.connectionState === "connected";
@@ -120,7 +126,9 @@ test("old call sends only the track that the button shows as on", async () => {
 test("any doubt about the new room ends the old call", async () => {
   for (const doubt of [
     (page) => page.rejoin({ rules: { id: "r2", earlier: "r1" } }),
-    (page) => page.rejoin({ rules: false }).then(() => page.run(1000)),
+    (page) => page.run(2250),
+    (page) => page.rejoin({ rules: false }).then(() => page.run(2000)),
+    (page) => page.rejoin({ isEncrypted: true }),
     (page) => page.rejoin({ statement: "ann overlap" }),
     (page) => page.rejoin({ statement: "ann share recording" }),
     (page) => page.prompt("passwordRequired"),
@@ -134,12 +142,14 @@ test("any doubt about the new room ends the old call", async () => {
   }
 });
 
-test("a moderator's action or a change of rooms ends the old call", async () => {
+test("a moderator's action, a stalled connection or a change of rooms ends the old call", async () => {
   for (const [event, statement] of [
     [(page) => page.announce({ id: "r2" })],
     [(page) => page.conference.muteParticipant("ann2"), "me overlap"],
     [(page) => page.conference.room.eventEmitter.emit("xmpp.audio_muted_by_focus"), "me overlap"],
     [(page) => (page.state["av-moderation"].videoModerationEnabled = true)],
+    [(page) => (page.conference.isE2EEEnabled = () => true)],
+    [(page) => page.run(2000).then(() => Object.assign(page, { isStalled: true }).run(1500))],
     [(page) => page.set("base/conference", {})],
     [(page) => page.leave()],
   ]) {

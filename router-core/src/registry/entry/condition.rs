@@ -93,7 +93,7 @@ impl ShardRecord {
 
     /// Returns whether this replica cannot use the shard, although another can.
     pub(super) fn is_outvoted(&self) -> bool {
-        self.is_disputed && self.cannot_start_meetings() && self.local_failure().is_some()
+        self.is_disputed && self.local_failure().is_some()
     }
 
     /// Returns this replica's own result, whatever the others have found.

@@ -158,3 +158,19 @@ async fn only_a_bridge_that_has_had_no_participant_is_warmed_up_and_only_once() 
         assert!(sent.last().is_none_or(|request| request.attribute("expire") == Some("true")));
     }
 }
+
+#[tokio::test]
+#[ignore = "needs Prosody: make test-all"]
+async fn only_a_call_from_before_the_start_of_prosody_outlasts_its_room() {
+    for is_new in [true, false] {
+        let shard = start_shard().await;
+        let mut call = Call::start(&shard).await;
+        call.people[0].control("set_meeting_id", "another").await;
+
+        if is_new {
+            call.send("create='true'", "").await;
+        }
+        call.send("expire='true' name='whole'", "").await;
+        assert_eq!(call.bridge.has_received("whole").await, is_new);
+    }
+}
