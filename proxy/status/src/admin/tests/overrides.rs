@@ -148,7 +148,9 @@ async fn operator_actions_are_recorded_as_events() {
     admin.put("/v1/rooms/standup", "{\"shard\":\"c\"}").await;
     admin.delete("/v1/rooms/standup").await;
     let (status, list) = admin.get("/v1/events").await;
-    let events = list["events"].as_array().unwrap();
+    // A timer adds the summary of the moves, at any point.
+    let is_summary = |event: &&serde_json::Value| event["text"].as_str().unwrap().starts_with("1 room moved");
+    let events: Vec<_> = list["events"].as_array().unwrap().iter().filter(|event| !is_summary(event)).collect();
     let texts: Vec<_> = events.iter().map(|event| event["text"].as_str().unwrap()).collect();
     assert_eq!((status, texts.len()), (200, 5), "{texts:?}");
     assert!(texts[0].contains("draining"), "the state change comes first: {texts:?}");
@@ -160,7 +162,7 @@ async fn operator_actions_are_recorded_as_events() {
     }
     assert!(!texts.iter().any(|text| text.contains("standup")), "names are not kept: {texts:?}");
     let last = events[4]["id"].as_u64().unwrap();
-    assert_eq!(admin.get(&format!("/v1/events?after={}", last - 1)).await.1["events"].as_array().unwrap().len(), 1);
+    assert_eq!(admin.get(&format!("/v1/events?after={}", last - 1)).await.1["events"][0]["id"], last);
 }
 
 #[tokio::test]
