@@ -8,9 +8,8 @@ import { fileURLToPath } from "node:url";
 import { DOMAIN, SITE_PATH, until } from "./shard.mjs";
 import { DIRECTORY, token } from "./site.mjs";
 
-const { chromium, firefox } = createRequire(resolve("target/playwright/index.js"))("playwright-core");
+const { chromium } = createRequire(resolve("target/playwright/index.js"))("playwright-core");
 
-const IS_FIREFOX = process.env.BROWSER_NAME === "firefox";
 const SETTINGS = {
   startWithVideoMuted: true, disableAP: true, disableAudioLevels: true, enableNoisyMicDetection: false, enableNoAudioDetection: false,
   disableSimulcast: true, disableDeepLinking: true,
@@ -30,18 +29,7 @@ function writeTone(path) {
   ]));
 }
 
-/** Firefox's own fake microphone plays a tone. */
-function launchFirefox() {
-  const firefoxUserPrefs = {
-    "media.navigator.streams.fake": true, "media.navigator.permission.disabled": true, "media.autoplay.default": 0,
-    "media.peerconnection.ice.obfuscate_host_addresses": false, "network.dns.forceResolve": "10.0.0.1",
-    "network.manage-offline-status": false, "network.lna.blocking": false,
-  };
-  return firefox.launch({ channel: "moz-firefox", executablePath: "/usr/bin/firefox-esr", firefoxUserPrefs });
-}
-
 export function launchBrowser() {
-  if (IS_FIREFOX) return launchFirefox();
   writeTone(`${DIRECTORY}/tone.wav`);
 
   return chromium.launch({
@@ -61,8 +49,7 @@ export class Person {
 
   /** Opens an empty page in a new profile. `settings` override those of config.js. */
   static async create(browser, name, settings = {}, userAgent = undefined) {
-    const access = IS_FIREFOX ? { ignoreHTTPSErrors: true } : { permissions: ["camera", "microphone"] };
-    const context = await browser.newContext({ userAgent, ...access, viewport: { width: 800, height: 500 } });
+    const context = await browser.newContext({ userAgent, permissions: ["camera", "microphone"], viewport: { width: 800, height: 500 } });
     const page = await context.newPage();
     const person = Object.assign(new Person(), { name, page, frame: page, settings: { ...SETTINGS, ...settings } });
 
