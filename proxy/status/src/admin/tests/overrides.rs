@@ -149,7 +149,7 @@ async fn operator_actions_are_recorded_as_events() {
     admin.delete("/v1/rooms/standup").await;
     let (status, list) = admin.get("/v1/events").await;
     // A timer adds the summary of the moves, at any point.
-    let is_summary = |event: &&serde_json::Value| event["text"].as_str().unwrap().starts_with("1 room moved");
+    let is_summary = |event: &&Value| event["text"].as_str().unwrap().starts_with("1 room moved");
     let events: Vec<_> = list["events"].as_array().unwrap().iter().filter(|event| !is_summary(event)).collect();
     let texts: Vec<_> = events.iter().map(|event| event["text"].as_str().unwrap()).collect();
     assert_eq!((status, texts.len()), (200, 5), "{texts:?}");
