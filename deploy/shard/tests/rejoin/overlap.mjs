@@ -177,3 +177,12 @@ test("old call ends at once with moderation, encryption, unknown rules or an unc
     assert.equal(page.overlap(), "", `${JSON.stringify(options)} ${prepare}`);
   }
 });
+
+test("call in a room that was never verified does not continue", async () => {
+  const page = await rejoining();
+  await page.rejoin({ rules: false });
+  page.oldCall = page.startCall("ann2", page.captured);
+
+  await page.leave();
+  assert.equal(page.overlap(), "");
+});
