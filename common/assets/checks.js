@@ -19,6 +19,7 @@ import { $, Rows, count, make, number, state, text } from "./common.js";
  * @property {string | null} login
  * @property {Outcome} media
  * @property {boolean | null} module Whether the shard module is connected.
+ * @property {string | null} [jitsi] The build number of the web application.
  * @property {Step[]} joining
  */
 
@@ -55,6 +56,7 @@ const COLUMNS = {
   Login: ({ login }) => (login === null ? NOT_CHECKED : { label: login, style: "plain" }),
   Media: ({ media }) => outcomeResult(media),
   Module: ({ module }) => flagResult(module, { label: "connected", style: "good" }, { label: "not connected", style: "warn" }),
+  Jitsi: ({ jitsi }) => (jitsi ? { label: jitsi, style: "plain" } : NOT_CHECKED),
 };
 
 /**

@@ -21,7 +21,16 @@
  * @property {Finding[]} [notes] Failed attempts to join that are too few for a finding.
  */
 
-/** @typedef {{severity: string, pending: boolean, subjects: string[], cause: string, cure: string}} Finding */
+/**
+ * @typedef {object} Finding
+ * @property {string} severity
+ * @property {boolean} pending
+ * @property {string[]} subjects
+ * @property {string} cause
+ * @property {string} cure
+ * @property {string} [link] The URL of the explanation.
+ * @property {string[]} [replicas] The replicas that report it, unless all of them do.
+ */
 
 /** @type {Record<string, string>} */
 const STYLES = { critical: "bad", warning: "warn", info: "info", note: "info" };
@@ -78,11 +87,14 @@ export function showVerdict({ severity, summary, findings, notes = [] }) {
   if (header?.textContent !== summary) header?.replaceChildren(element("span", `state ${style}`, summary));
 
   const listed = [...findings, ...notes.map((note) => ({ ...note, severity: "note" }))];
-  const items = listed.map(({ severity, pending, subjects, cause, cure }) => {
+  const items = listed.map(({ severity, pending, subjects, cause, cure, link, replicas = [] }) => {
     const more = subjects.length > MAX_SUBJECTS ? ` and ${subjects.length - MAX_SUBJECTS} more` : "";
     const about = subjects.length > 0 ? `${subjects.slice(0, MAX_SUBJECTS).join(", ")}${more}: ` : "";
     const label = element("span", `state ${STYLES[severity]}`, pending ? "pending" : severity);
-    return element("li", "", label, element("div", "", element("b", "", about), cause, element("div", "soft", cure)));
+    const advice = element("div", "soft", cure, replicas.length > 0 ? ` Reported by ${replicas.join(", ")}.` : "");
+    if (link?.startsWith("https://")) advice.append(" ", Object.assign(element("a", "", "Explanation"), { href: link }));
+
+    return element("li", "", label, element("div", "", element("b", "", about), cause, advice));
   });
 
   const list = document.getElementById("findings");

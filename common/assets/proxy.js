@@ -245,8 +245,8 @@ function show() {
   rooms.tile.setStreamed(sum(shards, "rooms"));
   text($("f-rooms-note"), `limit ${number(own.max_rooms)}`);
   const people = sum(shards, "people");
-  text($("f-people"), number(people));
-  text($("f-people-note"), picture.members.length > 1 ? `open WebSockets, ${number(sum(shards, "here"))} on this replica` : "open WebSockets");
+  text($("f-people"), own.participants == null ? "–" : number(own.participants));
+  text($("f-people-note"), count(people, "tunnel", "tunnels") + (picture.members.length > 1 ? `, ${number(sum(shards, "here"))} on this replica` : ""));
   text($("f-rate"), number(Math.round(sum(shards, "rate"))));
   const errors = sum(shards, "errors");
   text($("f-rate-note"), errors ? `${errors.toFixed(1)} errors per second` : "no errors");

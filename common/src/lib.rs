@@ -9,6 +9,8 @@ pub mod http_server;
 pub mod log_filter;
 #[doc(hidden)]
 pub mod log_target;
+#[doc(hidden)]
+pub mod manual;
 pub mod metrics;
 pub mod net;
 #[doc(hidden)]

@@ -10,12 +10,12 @@ spec:
     - name: roompin-proxy
       rules:
         - alert: RoompinFindings
-          # The alert takes its severity from the finding. The excluded kinds have alerts of their own, except for some
-          # faults of a certificate, such as an incomplete chain.
+          # The alert takes its severity from the finding. The excluded findings have alerts of their own.
           expr: >-
-            max by (job, severity, kind) (roompin_findings{severity!="info",
-            kind!~"certificate|discovery|no_shard|reload|room_limit|shard_down|snapshot"}
-            or (roompin_findings{kind="certificate"}
+            max by (job, severity, kind) (roompin_findings{severity="critical",
+            kind!~"bridge_silent|local_errors|media_refused|no_shard|room_limit"}
+            or roompin_findings{severity="warning", kind!~"certificate|discovery|reload|shard_down|snapshot"}
+            or (roompin_findings{severity="warning", kind="certificate"}
             unless on (job, instance) ALERTS{alertname=~"RoompinCertificateExpiring|RoompinAcmeFailing"})) > 0
           for: 2m
           annotations:
@@ -38,7 +38,7 @@ spec:
             sum by (job) (increase(roompin_conflicts_total[10m])) > 0
             unless sum by (job) (increase(roompin_conflicts_settled_total[10m])) > 0
           for: 1m
-          labels: {severity: critical}
+          labels: {severity: warning}
           annotations:
             summary: Rooms of {{ $labels.job }} are split across two shards, and the conflict has not been resolved.
             description: Participants in the same room may be unable to see each other.
@@ -46,13 +46,17 @@ spec:
             runbook_url: https://github.com/roompin/roompin/blob/HEAD/docs/alerts.md#roompinsplitunhealed
 
         - alert: RoompinAllReplicasGone
-          # Unreachable replicas export no series, so no other alert detects their absence.
-          expr: count by (job) (max_over_time(roompin_ready[1h]) == 1) unless count by (job) (roompin_ready)
-          for: 1m
+          # A job belongs to proxies if it has had one, or if its name says so. The alert lasts while the job has targets.
+          expr: >-
+            (group by (job) (max_over_time(roompin_ready[1h]) == 1)
+            or group by (job) (up{job=~"(.*/)?roompin-proxy.*"})
+            or group by (job) (ALERTS{alertname="RoompinAllReplicasGone"} and on (job) up == 0))
+            unless group by (job) (roompin_ready)
+          for: 2m
           labels: {severity: critical}
           annotations:
             summary: No replica of {{ $labels.job }} is reachable.
-            description: Participants cannot join, and running calls lose signalling. After a planned removal, the alert clears within an hour.
+            description: Participants cannot join, and running calls lose signalling.
             runbook: docs/alerts.md#roompinallreplicasgone
             runbook_url: https://github.com/roompin/roompin/blob/HEAD/docs/alerts.md#roompinallreplicasgone
 
@@ -75,7 +79,7 @@ spec:
             (min by (job) (roompin_members{state="ready"} and on (job, instance) roompin_shard_state)
             or max by (job) (roompin_ready))
             < count by (job) (roompin_ready == 1 and on (job, instance) roompin_shard_state)
-          for: 1m
+          for: 2m
           labels: {severity: critical}
           annotations:
             summary: A replica of {{ $labels.job }} sees only {{ $value }} of the ready replicas.
@@ -94,9 +98,12 @@ spec:
             runbook_url: https://github.com/roompin/roompin/blob/HEAD/docs/alerts.md#roompinnotready
 
         - alert: RoompinShardDown
-          expr: max by (job, shard) (roompin_shard_state{state="down"} and ignoring (state) roompin_shard_present == 1) == 1
-          for: 1m
-          labels: {severity: critical}
+          # If no other shard takes its rooms, the critical finding raises RoompinFindings and RoompinNoShardReady.
+          expr: >-
+            max by (job, shard) (roompin_shard_state{state="down"} == 1 and ignoring (state) roompin_shard_present == 1
+            and on (job, instance) roompin_findings{kind="shard_down", severity!="info"} > 0)
+          for: 2m
+          labels: {severity: warning}
           annotations:
             summary: Shard {{ $labels.shard }} of {{ $labels.job }} is down.
             description: The shard's rooms move to other shards, unless their calls still work.
@@ -104,8 +111,8 @@ spec:
             runbook_url: https://github.com/roompin/roompin/blob/HEAD/docs/alerts.md#roompinsharddown
 
         - alert: RoompinNoShardReady
-          expr: sum by (job, instance) (roompin_shard_state{state="ready"}) == 0
-          for: 30s
+          expr: max by (job, instance) (roompin_findings{kind="no_shard", severity="critical"}) > 0
+          for: 2m
           labels: {severity: critical}
           annotations:
             summary: Replica {{ $labels.instance }} of {{ $labels.job }} has no shard that accepts new rooms.
@@ -133,8 +140,8 @@ spec:
             runbook_url: https://github.com/roompin/roompin/blob/HEAD/docs/alerts.md#roompinoverloaded
 
         - alert: RoompinLocalErrors
-          expr: increase(roompin_local_errors_total[2m]) > 0
-          for: 3m
+          expr: max by (job, instance) (roompin_findings{kind="local_errors", severity="critical"}) > 0
+          # The finding has already waited for three minutes.
           labels: {severity: critical}
           annotations:
             summary: The proxy {{ $labels.instance }} lacks ports, files, memory or CPU time.
@@ -153,7 +160,8 @@ spec:
             runbook_url: https://github.com/roompin/roompin/blob/HEAD/docs/alerts.md#roompintablenearbound
 
         - alert: RoompinTableFull
-          expr: sum by (job) (increase(roompin_table_refusals_total[5m])) > 0
+          expr: max by (job) (roompin_findings{kind="room_limit", severity="critical"}) > 0
+          for: 2m
           labels: {severity: critical}
           annotations:
             summary: The pin table of {{ $labels.job }} is full.
@@ -252,24 +260,22 @@ spec:
             runbook_url: https://github.com/roompin/roompin/blob/HEAD/docs/alerts.md#roompintaskpanicked
 
         - alert: RoompinMediaRefused
-          expr: sum by (job, instance, reason) (increase(roompin_media_drops_total{reason=~"full|asking_full|no_port"}[2m])) > 0
-          for: 3m
+          expr: max by (job, instance) (roompin_findings{kind="media_refused", severity="critical"}) > 0
+          # The finding has already waited for three minutes.
           labels: {severity: critical}
           annotations:
-            summary: Media router {{ $labels.instance }} of {{ $labels.job }} is refusing new flows ({{ $labels.reason }}).
+            summary: Media router {{ $labels.instance }} of {{ $labels.job }} is refusing new flows.
             description: Participants who join receive media late or not at all. Running calls are not affected.
             runbook: docs/alerts.md#roompinmediarefused
             runbook_url: https://github.com/roompin/roompin/blob/HEAD/docs/alerts.md#roompinmediarefused
 
         - alert: RoompinMediaBridgeSilent
-          expr: >-
-            sum by (job, instance, bridge) (increase(roompin_media_packets_total{direction="to_bridge"}[2m])) > 0
-            unless sum by (job, instance, bridge) (increase(roompin_media_packets_total{direction="to_client"}[2m])) > 0
-          for: 3m
+          expr: max by (job, instance) (roompin_findings{kind="bridge_silent", severity="critical"}) > 0
+          # The finding has already waited for three minutes.
           labels: {severity: critical}
           annotations:
-            summary: Bridge {{ $labels.bridge }} does not respond to the packets that {{ $labels.instance }} forwards.
-            description: Participants who are assigned to this bridge receive no audio or video.
+            summary: A bridge does not respond to the packets that {{ $labels.instance }} forwards.
+            description: Its participants receive no audio or video. 'roompin-proxy ctl status' names the bridge.
             runbook: docs/alerts.md#roompinmediabridgesilent
             runbook_url: https://github.com/roompin/roompin/blob/HEAD/docs/alerts.md#roompinmediabridgesilent
 
@@ -285,14 +291,25 @@ spec:
 
     - name: roompin-controller
       rules:
-        - alert: RoompinControllerWithoutLeader
-          # The second operand yields 0 if all replicas have become unreachable within the last hour.
-          expr: >-
-            sum by (job) (roompin_controller_leader) != 1
-            or 0 * count by (job) (max_over_time(roompin_controller_leader[1h]))
-            unless sum by (job) (roompin_controller_leader)
+        - alert: RoompinJitsiUnavailable
+          expr: max by (job, namespace, jitsi) (roompin_controller_jitsi_critical) > 0
           for: 2m
           labels: {severity: critical}
+          annotations:
+            summary: People cannot meet on the Jitsi {{ $labels.jitsi }}.
+            description: Run 'kubectl describe jitsi {{ $labels.jitsi }}', and read the conditions that are false.
+            runbook: docs/alerts.md#roompinjitsiunavailable
+            runbook_url: https://github.com/roompin/roompin/blob/HEAD/docs/alerts.md#roompinjitsiunavailable
+
+        - alert: RoompinControllerWithoutLeader
+          # The second operand yields 0 if all replicas are unreachable. It lasts while the job has targets.
+          expr: >-
+            sum by (job) (roompin_controller_leader) != 1
+            or 0 * (group by (job) (max_over_time(roompin_controller_leader[1h]))
+            or group by (job) (ALERTS{alertname="RoompinControllerWithoutLeader"} and on (job) up == 0))
+            unless sum by (job) (roompin_controller_leader)
+          for: 2m
+          labels: {severity: warning}
           annotations:
             summary: Controller {{ $labels.job }} has {{ $value }} leaders instead of one.
             description: Without a leader, nothing is scaled, drained or repaired. Running calls are not affected.
@@ -461,7 +478,7 @@ spec:
             or count by (job) (ALERTS{alertname="RoompinMachinesDown"} and on (job) up == 0))
             unless count by (job) (roompin_machines_limit)
           for: 10m
-          labels: {severity: critical}
+          labels: {severity: warning}
           annotations:
             summary: The autoscaler {{ $labels.job }} is unreachable.
             description: Machines keep running, but none is launched or deleted. After a planned removal, the alert clears within a day.
@@ -470,7 +487,7 @@ spec:
 
         - alert: RoompinMachinesFailToStart
           expr: roompin_machines_group_failed_starts >= 3
-          labels: {severity: critical}
+          labels: {severity: warning}
           annotations:
             summary: New machines of group {{ $labels.group }} do not work.
             description: Machines are launched one at a time, at growing intervals, until one of them works.
@@ -490,7 +507,7 @@ spec:
         - alert: RoompinMachineListFailing
           expr: roompin_machines_list_failing == 1
           for: 15m
-          labels: {severity: critical}
+          labels: {severity: warning}
           annotations:
             summary: The machines of cloud {{ $labels.cloud }} cannot be listed.
             description: No machine is launched or deleted in this cloud.
@@ -500,7 +517,7 @@ spec:
         - alert: RoompinSidecarsSilent
           expr: roompin_machines_group_sidecar_outage == 1
           for: 10m
-          labels: {severity: critical}
+          labels: {severity: warning}
           annotations:
             summary: Fewer than half of the sidecars of group {{ $labels.group }} report.
             description: Silent machines are kept, because they may be in use.
@@ -591,7 +608,7 @@ spec:
         - alert: RoompinMachineStateFailing
           expr: roompin_machines_damaged_files > 0 or roompin_machines_state_unwritable == 1
           for: 5m
-          labels: {severity: critical}
+          labels: {severity: warning}
           annotations:
             summary: The state directory of {{ $labels.job }} is damaged or cannot be written.
             description: The affected groups do not scale. Their machines keep running.

@@ -88,3 +88,17 @@ fn kubernetes_guide_changes_its_jitsi_only_with_helm() {
         assert!([" scale ", " patch ", " edit "].iter().all(|verb| !line.contains(verb)), "{line}");
     }
 }
+
+#[test]
+fn every_kind_of_finding_has_an_explanation() {
+    let page = read("docs/reference/findings.md");
+    let directory = std::fs::read_dir(root().join("proxy/status/src/findings")).unwrap();
+    let code: String = directory.map(|entry| std::fs::read_to_string(entry.unwrap().path()).unwrap()).collect();
+
+    let calls = code.split(".finding(").skip(1).chain(code.split("shard_fault(").skip(1));
+    let kinds = calls.filter_map(|call| call.trim_start().strip_prefix('"')?.split('"').next());
+    let kinds: std::collections::BTreeSet<_> = kinds.filter(|kind| *kind != "k").collect();
+
+    let explained = page.lines().filter_map(|line| line.strip_prefix("### ")).map(|name| name.trim_matches('`'));
+    assert_eq!(kinds, explained.collect());
+}

@@ -52,6 +52,9 @@ pub struct Finding {
     kind: String,
     subjects: Vec<String>,
     cause: String,
+    /// Whether the proxy only repeats another one, which may be out of service.
+    #[serde(default)]
+    remote: bool,
 }
 
 /// Whether the proxies send new rooms to a shard.
@@ -140,7 +143,8 @@ impl ProxyViews {
     }
 
     fn critical(&self) -> impl Iterator<Item = &Finding> {
-        self.views.iter().flat_map(|view| &view.findings).filter(|finding| finding.severity == "critical")
+        let findings = self.views.iter().flat_map(|view| &view.findings);
+        findings.filter(|finding| finding.severity == "critical" && !finding.remote)
     }
 }
 
@@ -255,6 +259,16 @@ mod tests {
 
         let views = ProxyViews::from_iter([report(&["a"]), report(&["a", "b"]), report(&["c"])]);
         assert_eq!(Vec::from_iter(views.critical_findings()), ["a, b: 502", "c: 502"]);
+    }
+
+    #[test]
+    fn outage_that_a_proxy_only_repeats_does_not_count() {
+        let has_outage = |remote| {
+            let finding =
+                json!({"severity": "critical", "kind": "no_shard", "subjects": [], "cause": "", "remote": remote});
+            ProxyViews::from_iter([Ok(serde_json::from_value(json!({"findings": [finding]})).unwrap())]).has_outage()
+        };
+        assert_eq!([false, true].map(has_outage), [true, false]);
     }
 
     #[test]

@@ -56,7 +56,7 @@ tests:
       - eval_time: 13m
         alertname: RoompinControllerWithoutLeader
         exp_alerts:
-          - exp_labels: {job: c, severity: critical}
+          - exp_labels: {job: c, severity: warning}
             exp_annotations:
               summary: Controller c has 0 leaders instead of one.
               description: Without a leader, nothing is scaled, drained or repaired. Running calls are not affected.
@@ -64,6 +64,28 @@ tests:
               runbook_url: https://github.com/roompin/roompin/blob/HEAD/docs/alerts.md#roompincontrollerwithoutleader
     promql_expr_test:
       - {eval_time: 80m, expr: count by (alertname) (ALERTS), exp_samples: []}
+
+  - name: the controller stays down, and remains a target
+    interval: 1m
+    input_series:
+      - {series: 'roompin_controller_leader{job="c", instance="a"}', values: 1x10 stale}
+      - {series: 'up{job="c", instance="a"}', values: 1x10 0x130}
+    promql_expr_test:
+      - eval_time: 2h
+        expr: count by (alertname) (ALERTS{alertstate="firing"})
+        exp_samples: [{labels: '{alertname="RoompinControllerWithoutLeader"}', value: 1}]
+
+  - name: no meeting can start, and the reason changes during the outage
+    interval: 1m
+    input_series:
+      - {series: 'roompin_controller_jitsi_critical{job="c", namespace="n", jitsi="meet", reason="NoProxy"}', values: 1 1 stale}
+      - {series: 'roompin_controller_jitsi_critical{job="c", namespace="n", jitsi="meet", reason="NoMeeting"}', values: _ _ 1x9 stale}
+    promql_expr_test:
+      - {eval_time: 1m, expr: 'count(ALERTS{alertstate="firing"})', exp_samples: []}
+      - eval_time: 2m
+        expr: count by (alertname, severity) (ALERTS{alertstate="firing"})
+        exp_samples: [{labels: '{alertname="RoompinJitsiUnavailable", severity="critical"}', value: 1}]
+      - {eval_time: 13m, expr: count(ALERTS), exp_samples: []}
 
   - name: two replicas lead
     interval: 30s
@@ -74,7 +96,7 @@ tests:
       - eval_time: 10m
         alertname: RoompinControllerWithoutLeader
         exp_alerts:
-          - exp_labels: {job: c, severity: critical}
+          - exp_labels: {job: c, severity: warning}
             exp_annotations:
               summary: Controller c has 2 leaders instead of one.
               description: Without a leader, nothing is scaled, drained or repaired. Running calls are not affected.

@@ -69,30 +69,26 @@ tests:
   - name: all replicas become unreachable
     interval: 30s
     input_series:
-      - {series: 'roompin_ready{job="p", instance="a"}', values: 1x20 stale}
-      - {series: 'roompin_ready{job="p", instance="b"}', values: 1x20 stale}
-      - {series: 'roompin_members{job="p", instance="a", state="ready"}', values: 2x20 stale}
-      - {series: 'roompin_members{job="p", instance="b", state="ready"}', values: 2x20 stale}
-      # Another installation, whose only replica restarts.
-      - {series: 'roompin_ready{job="alone", instance="a"}', values: 1x20 stale 1x200}
-      # An installation that never became ready and was removed.
+      - {series: 'roompin_ready{job="p", instance="a"}', values: 1x20 stale _x400 1x20}
+      - {series: 'up{job="p", instance="a"}', values: 1x20 0x400 1x20}
+      # Other installations: one restarts, one is removed, one was only tried, and one has never been reached.
+      - {series: 'roompin_ready{job="restarts", instance="a"}', values: 1x20 stale _ _ 1x450}
+      - {series: 'roompin_ready{job="removed", instance="a"}', values: 1x20 stale}
+      - {series: 'up{job="removed", instance="a"}', values: 1x20 stale}
       - {series: 'roompin_ready{job="tried", instance="a"}', values: 0x5 stale}
-    alert_rule_test:
-      - {eval_time: 10m, alertname: RoompinAllReplicasGone, exp_alerts: []}
-      - eval_time: 12m
-        alertname: RoompinAllReplicasGone
-        exp_alerts:
-          - exp_labels: {job: p, severity: critical}
-            exp_annotations:
-              summary: No replica of p is reachable.
-              description: Participants cannot join, and running calls lose signalling. After a planned removal, the alert clears within an hour.
-              runbook: docs/alerts.md#roompinallreplicasgone
-              runbook_url: https://github.com/roompin/roompin/blob/HEAD/docs/alerts.md#roompinallreplicasgone
+      - {series: 'up{job="roompin-proxy", instance="a"}', values: _x100 0x350}
+      - {series: 'up{job="another-program", instance="a"}', values: 0x450}
     promql_expr_test:
-      - eval_time: 20m
-        expr: count by (alertname, job) (ALERTS{alertstate="firing"})
-        exp_samples: [{labels: '{alertname="RoompinAllReplicasGone", job="p"}', value: 1}]
-      - {eval_time: 80m, expr: count by (alertname) (ALERTS), exp_samples: []}
+      - {eval_time: 12m, expr: 'count(ALERTS{alertstate="firing"})', exp_samples: []}
+      - eval_time: 13m
+        expr: count by (alertname, job, severity) (ALERTS{alertstate="firing"})
+        exp_samples:
+          - {labels: '{alertname="RoompinAllReplicasGone", job="p", severity="critical"}', value: 1}
+          - {labels: '{alertname="RoompinAllReplicasGone", job="removed", severity="critical"}', value: 1}
+      - eval_time: 3h
+        expr: count by (job) (ALERTS{alertstate="firing"})
+        exp_samples: [{labels: '{job="p"}', value: 1}, {labels: '{job="roompin-proxy"}', value: 1}]
+      - {eval_time: 3h35m, expr: 'count(ALERTS{job="p"})', exp_samples: []}
 
   - name: one of three replicas fails
     interval: 30s
@@ -145,7 +141,7 @@ tests:
       - {series: 'roompin_members{job="p", instance="a", state="ready"}', values: 2x5 1x40}
       - {series: 'roompin_members{job="p", instance="b", state="ready"}', values: 2x5 1x40}
     promql_expr_test:
-      - {eval_time: 3m, expr: 'count by (alertname) (ALERTS{alertstate="firing"})', exp_samples: []}
+      - {eval_time: 4m, expr: 'count by (alertname) (ALERTS{alertstate="firing"})', exp_samples: []}
       - eval_time: 5m
         expr: count by (alertname) (ALERTS{alertstate="firing"})
         exp_samples: [{labels: '{alertname="RoompinReplicasApart"}', value: 1}]
@@ -187,12 +183,17 @@ tests:
       - {series: 'roompin_shard_present{job="p", instance="a", shard="s1"}', values: 1x40}
       - {series: 'roompin_shard_present{job="p", instance="a", shard="s2"}', values: 1x40}
       - {series: 'roompin_shard_present{job="p", instance="a", shard="s3"}', values: 0x40}
+      - {series: 'roompin_findings{job="p", instance="a", severity="warning", kind="shard_down"}', values: 0x5 1x40}
+      # An operator has taken this shard out of service.
+      - {series: 'roompin_shard_state{job="patched", instance="a", shard="s1", state="down"}', values: 1x40}
+      - {series: 'roompin_shard_present{job="patched", instance="a", shard="s1"}', values: 1x40}
+      - {series: 'roompin_findings{job="patched", instance="a", severity="info", kind="shard_down"}', values: 1x40}
     alert_rule_test:
       - {eval_time: 2m, alertname: RoompinShardDown, exp_alerts: []}
       - eval_time: 5m
         alertname: RoompinShardDown
         exp_alerts:
-          - exp_labels: {job: p, shard: s2, severity: critical}
+          - exp_labels: {job: p, shard: s2, severity: warning}
             exp_annotations:
               summary: Shard s2 of p is down.
               description: The shard's rooms move to other shards, unless their calls still work.
@@ -206,8 +207,7 @@ tests:
   - name: no shard accepts new rooms
     interval: 30s
     input_series:
-      - {series: 'roompin_shard_state{job="p", instance="a", shard="s1", state="ready"}', values: 1x5 0x40}
-      - {series: 'roompin_shard_state{job="p", instance="a", shard="s1", state="draining"}', values: 0x5 1x40}
+      - {series: 'roompin_findings{job="p", instance="a", severity="critical", kind="no_shard"}', values: 0x5 1x40}
     promql_expr_test:
       - {eval_time: 2m, expr: 'count by (alertname) (ALERTS{alertstate="firing"})', exp_samples: []}
       - eval_time: 5m
@@ -219,7 +219,7 @@ tests:
     input_series:
       - {series: 'roompin_table_entries{job="p", instance="a"}', values: 700x9 810x20 1000x40}
       - {series: 'roompin_table_limit{job="p", instance="a"}', values: 1000x70}
-      - {series: 'roompin_table_refusals_total{job="p", instance="a"}', values: 0x29 0+5x40}
+      - {series: 'roompin_findings{job="p", instance="a", severity="critical", kind="room_limit"}', values: 0x29 1x40}
     alert_rule_test:
       - {eval_time: 4m, alertname: RoompinTableNearBound, exp_alerts: []}
       - eval_time: 11m
@@ -241,12 +241,12 @@ tests:
           - {labels: '{alertname="RoompinTableFull"}', value: 1}
           - {labels: '{alertname="RoompinTableNearBound"}', value: 1}
 
-  - name: a budget fills up before clients are refused, and one local error raises no alert
+  - name: a budget fills up before clients are refused and connections fail
     interval: 1m
     input_series:
       - {series: 'roompin_budget_used_ratio{job="p", instance="a", budget="ports"}', values: 0.4x4 0.55x20}
       - {series: 'roompin_front_refusals_total{job="p", instance="a", reason="overloaded"}', values: 0x12 1+1x12}
-      - {series: 'roompin_local_errors_total{job="p", instance="a"}', values: 0 1x12 2+1x12}
+      - {series: 'roompin_findings{job="p", instance="a", severity="critical", kind="local_errors"}', values: 0x16 1x9}
     promql_expr_test:
       - {eval_time: 4m, expr: 'count by (alertname) (ALERTS{alertstate="firing"})', exp_samples: []}
       - eval_time: 11m
@@ -405,10 +405,8 @@ tests:
       - {series: 'roompin_ready{job="m", instance="b"}', values: 1x50}
       - {series: 'roompin_members{job="m", instance="a", state="ready"}', values: 0x50}
       - {series: 'roompin_media_max_flows{job="m", instance="a"}', values: 20000x50}
-      - {series: 'roompin_media_drops_total{job="m", instance="a", reason="no_flow"}', values: 0+9x50}
-      - {series: 'roompin_media_drops_total{job="m", instance="a", reason="full"}', values: 0x20 0+9x30}
-      - {series: 'roompin_media_packets_total{job="m", instance="a", bridge="first", direction="to_bridge"}', values: 0+9x50}
-      - {series: 'roompin_media_packets_total{job="m", instance="a", bridge="first", direction="to_client"}', values: 0+9x20 180x30}
+      - {series: 'roompin_findings{job="m", instance="a", severity="critical", kind="media_refused"}', values: 0x26 1x24}
+      - {series: 'roompin_findings{job="m", instance="a", severity="critical", kind="bridge_silent"}', values: 0x26 1x24}
       - {series: 'roompin_media_state_failures_total{job="m", instance="a"}', values: 0x20 0+3x30}
     promql_expr_test:
       - {eval_time: 10m, expr: 'count by (alertname) (ALERTS)', exp_samples: []}
@@ -424,7 +422,7 @@ tests:
     input_series:
       - {series: 'roompin_findings{job="p", instance="a", severity="critical", kind="jicofo"}', values: 1x20 0x20}
       - {series: 'roompin_findings{job="p", instance="b", severity="critical", kind="jicofo"}', values: 1x20 0x20}
-      - {series: 'roompin_findings{job="p", instance="a", severity="critical", kind="shard_down"}', values: 1x40}
+      - {series: 'roompin_findings{job="p", instance="a", severity="warning", kind="shard_down"}', values: 1x40}
       - {series: 'roompin_findings{job="p", instance="a", severity="info", kind="not_checked"}', values: 1x40}
     promql_expr_test:
       - {eval_time: 1m, expr: 'count(ALERTS{alertstate="firing"})', exp_samples: []}
@@ -438,6 +436,7 @@ tests:
     input_series:
       - {series: 'roompin_findings{job="chain", instance="a", severity="warning", kind="certificate"}', values: 1x40}
       - {series: 'roompin_findings{job="expiry", instance="b", severity="warning", kind="certificate"}', values: 1x40}
+      - {series: 'roompin_findings{job="expiry", instance="b", severity="critical", kind="certificate"}', values: 0x32 1x8}
       - {series: 'roompin_tls_certificate_expiry_timestamp_seconds{job="expiry", instance="b", certificate="c"}', values: 86400x40}
     promql_expr_test:
       - eval_time: 5m
@@ -448,6 +447,9 @@ tests:
         exp_samples:
           - {labels: '{alertname="RoompinFindings", job="chain"}', value: 1}
           - {labels: '{alertname="RoompinCertificateExpiring", job="expiry"}', value: 1}
+      - eval_time: 19m
+        expr: count by (job) (ALERTS{alertstate="firing", severity="critical"})
+        exp_samples: [{labels: '{job="expiry"}', value: 1}]
 
   - name: findings about joins, media, splits and calls fire after two minutes, and an incident does not fire
     interval: 30s

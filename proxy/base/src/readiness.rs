@@ -16,6 +16,8 @@ struct Reasons {
     media: Option<String>,
     isolated: bool,
     draining: bool,
+    /// It does not affect readiness, because a load balancer would have no better choice.
+    has_critical_problem: bool,
 }
 
 impl Readiness {
@@ -58,6 +60,18 @@ impl Readiness {
     #[doc(hidden)]
     pub fn set_isolated(&self, isolated: bool) -> bool {
         self.with(|reasons| std::mem::replace(&mut reasons.isolated, isolated))
+    }
+
+    /// Sets whether any replica has a critical finding.
+    #[doc(hidden)]
+    pub fn set_critical_problem(&self, has_one: bool) {
+        self.with(|reasons| reasons.has_critical_problem = has_one);
+    }
+
+    #[doc(hidden)]
+    #[must_use]
+    pub fn has_critical_problem(&self) -> bool {
+        self.with(|reasons| reasons.has_critical_problem)
     }
 
     /// Marks the process as shutting down. This cannot be undone.

@@ -42,12 +42,10 @@ impl Display for Summary<'_> {
 
         let shutdown = &config.shutdown;
         if config.serves_http() {
-            writeln!(
-                f,
-                "  shutdown on SIGTERM: not ready for {}, then tunnels close over {}",
-                format_duration(shutdown.drain_delay),
-                format_duration(shutdown.drain_window)
-            )?;
+            let window = format!("over {}", format_duration(shutdown.drain_window));
+            let closing = if shutdown.skips_window { "at once" } else { &window };
+            let delay = format_duration(shutdown.drain_delay);
+            writeln!(f, "  shutdown on SIGTERM: not ready for {delay}, then tunnels close {closing}")?;
         }
 
         match &config.upgrade {

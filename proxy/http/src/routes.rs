@@ -39,6 +39,9 @@ use super::{
 
 /// Paths that load balancers poll every few seconds over plain HTTP.
 pub(crate) const HEALTH_CHECK_PATHS: [&[u8]; 2] = [b"/about/health", b"/_health"];
+/// End of the path that reports the site's verdict. A room's name cannot contain a colon, so the path hides no room, and
+/// Jitsi's nginx responds to it with status 404 while it serves the site without the proxy.
+const VERDICT_PATH: &[u8] = b"/roompin:health";
 /// Path prefix of HTTP-01 challenges (RFC 8555 §8.3).
 const ACME_PATH: &[u8] = b"/.well-known/acme-challenge/";
 /// Maximum length of a challenge token. Let's Encrypt's tokens have 43 characters.
@@ -101,7 +104,7 @@ pub(crate) enum ReplyKind {
     Denied,
     /// `Content-Length` exceeds the route's `max_body`.
     TooLarge,
-    /// The response of a readiness route.
+    /// The response of a readiness route, or the site's verdict.
     Readiness,
     /// A route's redirect or fixed response, the response to an ACME challenge, or the 404 of a process without shards.
     Content,
@@ -115,6 +118,12 @@ impl Decision<'_> {
     fn denied(route: Option<usize>) -> Self {
         Self::respond(Refusal::Denied.response(None, false), ReplyKind::Denied, route)
     }
+}
+
+/// Responds to an uptime monitor. The response names no cause, because this port is public.
+fn verdict(readiness: &Readiness) -> Decision<'static> {
+    let (status, text) = if readiness.has_critical_problem() { (503, "critical\n") } else { (200, "ok\n") };
+    Decision::respond(LocalResponse::uncached(status, PLAIN_TEXT, text), ReplyKind::Readiness, None)
 }
 
 impl Routes {
@@ -171,6 +180,7 @@ impl Routes {
             Decision::Shard if !self.has_shards => {
                 Ok(Decision::respond(LocalResponse::uncached(404, PLAIN_TEXT, "not found\n"), ReplyKind::Content, None))
             }
+            Decision::Shard if request.url.path.ends_with(VERDICT_PATH) => Ok(verdict(state.readiness)),
             _ if request.is_loop => Err(Refusal::Loop),
             // The path is forwarded unchanged, and servers resolve dot segments in different ways. The server could
             // therefore see a restricted path where this proxy has seen another one.

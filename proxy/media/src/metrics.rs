@@ -65,6 +65,14 @@ pub struct View {
     dropped: BTreeMap<&'static str, u64>,
 }
 
+impl View {
+    /// Returns the number of packets that were dropped because a new flow was refused.
+    pub fn refused(&self) -> u64 {
+        let reasons = [DropReason::Full, DropReason::AskingFull, DropReason::NoPort];
+        reasons.iter().filter_map(|reason| self.dropped.get(reason.as_str())).sum()
+    }
+}
+
 #[derive(Clone, Debug, Serialize)]
 pub struct BridgeView {
     pub name: BridgeName,
@@ -72,8 +80,8 @@ pub struct BridgeView {
     asking: usize,
     pub open: usize,
     resting: usize,
-    bytes_to_bridge: u64,
-    bytes_to_clients: u64,
+    pub bytes_to_bridge: u64,
+    pub bytes_to_clients: u64,
 }
 
 pub struct MediaMetrics {

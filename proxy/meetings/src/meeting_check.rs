@@ -156,24 +156,29 @@ impl MeetingCheck {
         assessment.seen.inspected < requested && requested.is_some_and(|requested| requested.elapsed() >= limit)
     }
 
-    /// Inspects all shards ahead of schedule, and waits up to `limit` for the results.
-    pub async fn refresh(&self, limit: Duration) {
+    /// Inspects all shards ahead of schedule, and waits up to `limit` for the results of those that are awaited.
+    pub async fn refresh(&self, limit: Duration, is_awaited: impl Fn(&ShardName) -> bool) {
         *self.requested.lock() = Some(Instant::now());
         self.round.notify_waiters();
-        self.settle(limit).await;
+        self.wait_for_results(limit, is_awaited).await;
     }
 
     /// Waits up to `limit` until each shard has been inspected since the last call of `refresh` or `configure`.
     pub async fn settle(&self, limit: Duration) {
+        self.wait_for_results(limit, |_| true).await;
+    }
+
+    async fn wait_for_results(&self, limit: Duration, is_awaited: impl Fn(&ShardName) -> bool) {
         let requested = *self.requested.lock();
-        let is_current = |shard: &CheckedShard| {
-            !shard.awaits_module && shard.assessment.as_ref().is_some_and(|it| it.seen.inspected >= requested)
+        let is_current = |(name, shard): (&ShardName, &CheckedShard)| {
+            let is_inspected = shard.assessment.as_ref().is_some_and(|it| it.seen.inspected >= requested);
+            is_inspected && !shard.awaits_module || !is_awaited(name)
         };
 
         // An assessment that began before this call may lack a shard that has just been discovered.
         let called = Some(Instant::now());
         let is_settled = |began: &Option<Instant>| {
-            !self.is_enabled() || (*began >= called && self.shards.lock().values().all(is_current))
+            !self.is_enabled() || (*began >= called && self.shards.lock().iter().all(is_current))
         };
 
         let _ = timeout(limit, self.assessed.subscribe().wait_for(is_settled)).await;

@@ -9,6 +9,7 @@ pub mod metrics;
 mod predictions;
 pub mod reports;
 pub mod sessions;
+mod statuses;
 mod task;
 
 use std::{
@@ -39,6 +40,7 @@ use crate::replicas::{
     mesh::{MeshHandle, Outcome},
     predictions::Predictions,
     reports::Reports,
+    statuses::Statuses,
 };
 
 pub use self::task::ClusterParts;
@@ -117,6 +119,7 @@ pub struct View {
 #[derive(Clone, Debug, Default)]
 pub struct ClusterHandle {
     channels: Arc<ArcSwap<TaskChannels>>,
+    statuses: Arc<Statuses>,
 }
 
 #[derive(Debug)]

@@ -11,6 +11,7 @@ mod health;
 mod page;
 mod predict;
 mod server;
+mod site;
 mod status;
 #[cfg(test)]
 mod tests;
@@ -296,6 +297,8 @@ pub async fn serve(
     let page_state = state.clone();
     let live = state.live.clone();
     let page_updates = TASKS.restarting("status page", move || Live::run(page_state.clone()));
+    let site_state = state.clone();
+    let refreshes = TASKS.restarting("status refresh", move || site_state.clone().serve_refreshes());
     let handed_over = async move {
         handed_over.await;
         live.close_streams();
@@ -303,6 +306,7 @@ pub async fn serve(
 
     tokio::select! {
         () = page_updates => {}
+        () = refreshes => {}
         () = server::serve(listener, routes(state), handed_over, shutdown) => {}
     }
 }

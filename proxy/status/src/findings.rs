@@ -1,6 +1,6 @@
 //! The one list of problems that the status page, the admin API, the metrics and `ctl status` show.
 //!
-//! The rules are functions of [`Facts`], and perform no I/O. `docs/reference/meeting-check.md` lists the kinds.
+//! The rules are functions of [`Facts`], and perform no I/O. `docs/reference/findings.md` explains each kind.
 
 mod audit;
 mod differences;
@@ -14,22 +14,26 @@ mod process;
 mod replicas;
 mod returns;
 mod shard;
+mod site;
 mod survival;
 
 use std::{
+    borrow::Cow,
     collections::{BTreeMap, HashMap, HashSet},
     time::{Duration, Instant},
 };
 
+use common::manual;
 use proxy_base::prediction::Reason;
 use router_core::{shard::ShardState, time::Timestamp};
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 
 pub use self::facts::CertificateRow;
 pub(crate) use self::{
     facts::{Facts, ProcessFacts, ReplicaFacts, Settings, ShardFacts},
     forecast::Forecast,
     incidents::{Incident, Losses},
+    site::ReplicaStatus,
     survival::is_destination,
 };
 use self::{gaps::Gap, incidents::Incidents, returns::Sessions, survival::Survival};
@@ -37,10 +41,10 @@ use self::{gaps::Gap, incidents::Incidents, returns::Sessions, survival::Surviva
 /// Maximum number of names that a message lists. Further names are only counted.
 const MAX_NAMES: usize = 5;
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub(crate) enum Severity {
-    /// Meetings fail, split, or are less private than intended.
+    /// People cannot meet, or their meetings are split or less private than intended.
     Critical,
     /// Meetings work, but something needs attention.
     Warning,
@@ -60,11 +64,15 @@ impl Severity {
     fn finding(self, kind: &'static str, cause: impl Into<String>, cure: impl Into<String>) -> Finding {
         Finding {
             severity: self,
-            kind,
+            kind: kind.into(),
             subjects: Vec::new(),
             cause: cause.into(),
-            cure: cure.into(),
+            cure: manual::with_urls(&cure.into()),
+            link: manual::with_urls(&format!("docs/reference/findings.md#{kind}")),
             pending: false,
+            replicas: Vec::new(),
+            remote: false,
+            is_shard_fault: false,
             is_tentative: false,
             is_note: false,
             gap: None,
@@ -73,16 +81,25 @@ impl Severity {
     }
 }
 
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub(crate) struct Finding {
     pub(crate) severity: Severity,
-    pub(crate) kind: &'static str,
+    pub(crate) kind: Cow<'static, str>,
     /// The shards, replicas or other things that the finding applies to.
     pub(crate) subjects: Vec<String>,
     pub(crate) cause: String,
     pub(crate) cure: String,
+    /// The URL of the kind's explanation.
+    pub(crate) link: String,
     /// Whether the severity will rise if the cause persists.
     pending: bool,
+    /// The replicas that report the finding. It is empty if all of them do.
+    pub(crate) replicas: Vec<String>,
+    /// Whether only other replicas report the finding.
+    remote: bool,
+    /// Whether it is a fault that keeps rooms from one shard, and that is therefore only a warning if others take them.
+    #[serde(skip)]
+    pub(crate) is_shard_fault: bool,
     /// Grace period in which the cause is expected, as during a rolling upgrade. Until it ends, the severity is `Info`.
     #[serde(skip)]
     delay: Duration,
@@ -98,6 +115,10 @@ pub(crate) struct Finding {
 }
 
 impl Finding {
+    fn shard_fault(kind: &'static str, cause: impl Into<String>, cure: impl Into<String>) -> Self {
+        Self { is_shard_fault: true, ..Severity::Critical.finding(kind, cause, cure) }
+    }
+
     fn about(self, subject: &(impl ToString + ?Sized)) -> Self {
         Self { subjects: vec![subject.to_string()], ..self }
     }
@@ -130,6 +151,15 @@ pub(crate) struct Verdict {
 }
 
 impl Verdict {
+    fn new(findings: Vec<Finding>, notes: Vec<Finding>) -> Self {
+        let severity = findings.first().map(|first| first.severity);
+        Self { severity, summary: summary(&findings, &notes), findings, notes, survival: None }
+    }
+
+    pub(crate) fn is_critical(&self) -> bool {
+        self.severity == Some(Severity::Critical)
+    }
+
     /// Returns why clients that are asked to rejoin may not arrive.
     pub(crate) fn obstacle(&self) -> Option<Reason> {
         self.survival.as_ref()?.obstacle
@@ -164,7 +194,7 @@ impl Evaluator {
         process::check(facts, &mut found);
         replicas::check(facts, &mut found);
         differences::check(facts, &mut found);
-        found.extend(facts.shards.iter().flat_map(|shard| shard::check(facts.settings, shard, facts.process.now_ms)));
+        shard::check(facts, &mut found);
 
         self.update_incidents(facts);
         found.extend(self.incidents.findings(facts.replicas.is_none()));
@@ -197,7 +227,7 @@ impl Evaluator {
         let mut groups = BTreeMap::<Finding, Vec<String>>::new();
 
         for mut finding in found {
-            let key = (finding.kind.to_owned(), finding.subjects.clone(), finding.cure.clone());
+            let key = (finding.kind.to_string(), finding.subjects.clone(), finding.cure.clone());
             let since = earlier.get(&key).copied().unwrap_or(now);
             self.first_seen.insert(key, since);
 
@@ -214,9 +244,8 @@ impl Evaluator {
         }
 
         let merged = groups.into_iter().map(|(finding, subjects)| with_subjects(finding, subjects));
-        let (notes, findings): (Vec<_>, Vec<_>) = merged.partition(|finding| finding.is_note);
-        let severity = findings.first().map(|first| first.severity);
-        Verdict { severity, summary: summary(&findings, &notes), findings, notes, survival: None }
+        let (notes, findings) = merged.partition(|finding| finding.is_note);
+        Verdict::new(findings, notes)
     }
 }
 

@@ -36,7 +36,7 @@ pub fn labels(expr: &str, annotations: &str) -> BTreeSet<String> {
     found
 }
 
-/// Checks every rule of a group. `absent` lists the selectors that may have no series in this test, each with a reason.
+/// Checks every rule of a group. `absent` lists the starts of the selectors that may have no series, each with a reason.
 pub async fn check(prometheus: &Prometheus, group: &str, absent: &[(&str, &str)]) {
     prometheus.until("the rules are evaluated", "count({__name__=~\"roompin_.*build_info\"})").await;
     let (mut errors, rules) = (Vec::new(), prometheus.rules(group).await);
@@ -50,7 +50,7 @@ pub async fn check(prometheus: &Prometheus, group: &str, absent: &[(&str, &str)]
         let selectors = selectors(expr);
         assert!(!selectors.is_empty(), "{name}: {expr}");
         for selector in &selectors {
-            let may_be_absent = absent.iter().any(|(allowed, _)| allowed == selector);
+            let may_be_absent = absent.iter().any(|(allowed, _)| selector.starts_with(allowed));
             let series =
                 if may_be_absent { prometheus.query(selector).await } else { prometheus.series(selector).await };
             let series = series.unwrap_or_else(|error| panic!("{name}: {error}"));

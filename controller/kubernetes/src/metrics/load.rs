@@ -1,7 +1,7 @@
-//! Metrics for the load of each shard and the desired number of shards.
+//! Metrics for the load of each shard, the desired number of shards, and the conditions that need an operator.
 
 use common::metrics::{float_gauges, gauges};
-use controller_api::JitsiStatus;
+use controller_api::{JitsiStatus, condition_types as kinds};
 use prometheus::{GaugeVec, IntGaugeVec, Registry};
 
 /// Load of all shards and Jitsi resources, each identified by namespace and name.
@@ -23,6 +23,7 @@ pub(super) struct LoadMetrics {
     desired: IntGaugeVec,
     stress: GaugeVec,
     stalled: IntGaugeVec,
+    critical: IntGaugeVec,
 }
 
 impl LoadMetrics {
@@ -56,6 +57,12 @@ impl LoadMetrics {
                 "1 for each resource whose spec cannot take effect. The reason is Invalid, Malformed or RolloutStuck.",
                 &["namespace", "kind", "name", "reason"],
             ),
+            critical: gauges(
+                registry,
+                "roompin_controller_jitsi_critical",
+                "1 for each Jitsi on which people cannot meet, with the reason of the condition that says so.",
+                &["namespace", "jitsi", "reason"],
+            ),
             stress: float_gauges(
                 registry,
                 "roompin_controller_jitsi_stress",
@@ -68,6 +75,7 @@ impl LoadMetrics {
     /// Replaces all series, so that deleted resources are no longer exported.
     pub(super) fn update(&self, sample: &LoadSample) {
         self.shards.iter().chain([&self.visitors, &self.desired, &self.stalled]).for_each(IntGaugeVec::reset);
+        self.critical.reset();
         self.stress.reset();
 
         sample.stalled.iter().for_each(|labels| self.stalled.with_label_values(labels).set(1));
@@ -84,6 +92,10 @@ impl LoadMetrics {
         }
 
         for (labels @ [namespace, name], status) in &sample.jitsis {
+            if let Some(reason) = critical_reason(status) {
+                self.critical.with_label_values(&[namespace.as_str(), name, reason]).set(1);
+            }
+
             let autoscaling = status.autoscaling.as_ref();
             if let Some(desired) = status.desired_shards {
                 let reason = autoscaling.map_or("spec", |autoscaling| &autoscaling.reason);
@@ -94,6 +106,17 @@ impl LoadMetrics {
             }
         }
     }
+}
+
+fn critical_reason(status: &JitsiStatus) -> Option<&str> {
+    // A Jitsi without shards is switched off on purpose.
+    if status.desired_shards == Some(0) {
+        return None;
+    }
+
+    let deciding = [kinds::AVAILABLE, kinds::PROXY_CHECKS, kinds::ROUTE];
+    let failing = status.conditions.iter().filter(|it| it.status == "False" && deciding.contains(&it.type_.as_str()));
+    failing.map(|condition| condition.reason.as_str()).find(|reason| *reason != "ShardsMissing")
 }
 
 #[cfg(test)]

@@ -156,7 +156,7 @@ impl JitsiReconciler<'_> {
             written => written.err(),
         };
 
-        let proxy = self.missing_proxy().await?;
+        let proxy = self.missing_entrance().await?;
         let turn = if proxy.is_none() { self.missing_turn_server().await? } else { None };
         let further_proxy = if proxy.is_none() { self.proxy_without_room().await? } else { None };
         // Conferences work without these and the shared services, so the Jitsi is ready without them.
@@ -167,7 +167,7 @@ impl JitsiReconciler<'_> {
         let rollout = self.follow_rollout(&objects, &observed, refusals.first(), optional.as_deref()).await?;
         let waits_for_pods = optional.is_some() || rollout.pending().is_some() || !self.obsolete_services().is_empty();
 
-        let mut status = self.status(&observed, &plan, refusals.first(), proxy.as_deref(), optional, &rollout);
+        let mut status = self.status(&observed, &plan, refusals.first(), proxy.as_ref(), optional, &rollout);
         status.autoscaling = scaled.map(|scaled| scaled.status);
         self.write_status(&status).await?;
 

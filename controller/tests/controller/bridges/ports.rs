@@ -85,6 +85,14 @@ async fn bridges_advertise_their_own_load_balancer_port() {
         })
         .await;
     }
+
+    kit.wait_for_condition("Available", "True", "").await;
+    let lost = Patch::Merge(json!({"status": {"loadBalancer": {"ingress": null}}}));
+    services.patch_status("jitsi-sample-jvb", &PatchParams::default(), &lost).await.unwrap();
+    kit.wait_for_condition("Available", "False", "an address for Service jitsi-sample-jvb").await;
+
+    assign_address().await.unwrap();
+    kit.wait_for_condition("Available", "True", "").await;
 }
 
 #[tokio::test(start_paused = true)]

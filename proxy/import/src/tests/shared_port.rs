@@ -151,3 +151,19 @@ fn steps_for_passthrough_keep_the_rules_that_reject_clients() {
 
     assert!(yaml.contains(r#"deny: ["192.0.2.1/32", "192.0.2.2/32"]"#), "{steps}\n{yaml}");
 }
+
+/// OPNsense generates this layout.
+#[test]
+fn server_without_a_port_merges_each_outer_port_with_its_inner_frontend() {
+    let text = "frontend outer\nmode tcp\nbind 0.0.0.0:443\nbind 0.0.0.0:80\ndefault_backend inner\n\
+        backend inner\nmode tcp\nserver self 127.4.4.3 send-proxy-v2\n\
+        frontend plain\nmode http\nbind 127.4.4.3:80 accept-proxy\nhttp-request redirect scheme https code 301\n\
+        frontend secure\nmode http\nbind 127.4.4.3:443 accept-proxy ssl crt \"${CERTIFICATES}\"\ndefault_backend jitsi\n\
+        backend jitsi\nmode http\nserver one 10.0.0.11:80\n";
+    let Imported { yaml, notes, .. } = imported(text, None, certificates().path());
+    let yaml = yaml.unwrap();
+
+    assert!(yaml.contains(r#"listen: ["0.0.0.0:443", "0.0.0.0:80"]"#) && yaml.contains(LISTEN), "{yaml}");
+    assert!(!yaml.contains("127.4.4.3") && !yaml.contains("accept_proxy"), "{yaml}");
+    assert!(notes.iter().all(|note| !note.verdict.needs_decision()), "{notes:#?}");
+}

@@ -54,7 +54,7 @@ enum Position {
     Public,
     /// The line is reached only through the shared port, so it contributes its TLS options but no listen address.
     Behind,
-    /// The line belongs to the shared port itself. The value holds the options of the HTTPS listener behind it.
+    /// The line belongs to the shared port itself. The value holds the options of the listener behind it.
     Shared(Options),
 }
 
@@ -74,18 +74,18 @@ pub(super) fn read(input: &Input<'_>, draft: &mut Draft, report: &mut Report) ->
     };
 
     let shared_port = SharedPort::find(input);
-    let mut https_options = None;
+    let hops: Vec<_> = shared_port.iter().flat_map(SharedPort::hops).collect();
+    let mut options = HashMap::new();
     for &(frontend, line) in input.binds.iter().filter(|(at, _)| input.frontends.binary_search(at).is_ok()) {
-        match shared_port.as_ref().map(|port| port.https).filter(|https| https.line.id() == line.id()) {
-            Some(https) if https.is_private() => https_options = read_line(line, frontend, Position::Behind),
-            Some(_) => https_options = read_line(line, frontend, Position::Public),
-            None => _ = read_line(line, frontend, Position::Public),
-        }
+        let is_behind = hops.iter().any(|(_, inner)| inner.line.id() == line.id() && inner.is_private());
+        let position = if is_behind { Position::Behind } else { Position::Public };
+        options.extend(read_line(line, frontend, position).map(|it| (line.id(), it)));
     }
 
-    if let Some((port, options)) = shared_port.zip(https_options) {
-        for &(_, line) in input.binds.iter().filter(|(at, _)| *at == port.frontend) {
-            read_line(line, port.https.section, Position::Shared(options));
+    if let Some(port) = shared_port.filter(|port| options.contains_key(&port.https.line.id())) {
+        for (line, inner) in hops {
+            let Some(&options) = options.get(&inner.line.id()) else { continue };
+            read_line(line, inner.section, Position::Shared(options));
         }
         if let Some(turn) = port.turn {
             read_line(turn.line, turn.section, Position::Behind);
@@ -164,7 +164,7 @@ fn bind<'a>(
         fields.push("tls");
     }
 
-    if let Position::Shared(Options { min_version, http2, .. }) = position {
+    if let Position::Shared(Options { tls: true, min_version, http2, .. }) = position {
         options = Options { tls: true, min_version, http2, ..options };
         fields.push("tls");
     }

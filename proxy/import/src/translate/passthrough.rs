@@ -21,6 +21,8 @@ use crate::{
     verdict::{Verdict, built_in, carried, not_carried},
 };
 
+/// Maximum number of a `bind` line's ports that are followed to their listeners.
+const MAX_HOP_PORTS: usize = 16;
 const ON_SHARED_PORT: &str = "Roompin terminates TLS on the shared port itself";
 const ANY_NAME: &str = "the server must be a TURN server: it receives TURN for any name, and nothing else";
 const ONLY_NAMES: &str = "tls.passthrough matches only a list of server names (req.ssl_sni), and all other connections \
@@ -47,6 +49,8 @@ pub(super) struct SharedPort<'i, 'a> {
     pub(super) frontend: usize,
     /// The listener that terminates TLS for HTTPS.
     pub(super) https: LocalBind<'a>,
+    /// The server that leads to that listener.
+    hop: &'a Line,
     /// The listener that terminates TLS for `tls.turn`, whose certificates are needed too.
     pub(super) turn: Option<LocalBind<'a>>,
 }
@@ -67,10 +71,11 @@ impl<'i, 'a> SharedPort<'i, 'a> {
         let mut encrypted = tcp_frontends(input).filter(|at| binds(input, *at).all(|line| !line.has("ssl")));
         let mut port = encrypted.find_map(|frontend| {
             let rules = selections(input, frontend).rev().filter(|rule| selects(input.lines(frontend), rule, &WEB));
-            let https = rules
-                .filter_map(|rule| local_bind(input, input.servers(input.tcp_backend(rule.word(1))?).next()?))
-                .find(|bind| input.frontends.contains(&bind.section) && bind.line.has("ssl"))?;
-            Some(Self { input, frontend, https, turn: None })
+            let hops = rules.filter_map(|rule| input.servers(input.tcp_backend(rule.word(1))?).next());
+            let (hop, https) = hops
+                .filter_map(|server| Some((server, local_bind(input, server)?)))
+                .find(|(_, bind)| input.frontends.contains(&bind.section) && bind.line.has("ssl"))?;
+            Some(Self { input, frontend, https, hop, turn: None })
         })?;
 
         port.turn = selections(input, port.frontend)
@@ -81,6 +86,18 @@ impl<'i, 'a> SharedPort<'i, 'a> {
             });
 
         Some(port)
+    }
+
+    /// Returns the frontend's `bind` lines, each with the HTTP listener that its connections reach.
+    pub(super) fn hops(&self) -> impl Iterator<Item = (&'a Line, LocalBind<'a>)> {
+        binds(self.input, self.frontend).filter_map(|line| {
+            let ports = line.word(1).split(',').filter_map(address::port_range).flat_map(|(_, ports)| ports);
+            let mut reached = ports.take(MAX_HOP_PORTS).map(|port| bind_for_port(self.input, self.hop, port));
+
+            let inner = reached.next().unwrap_or(Some(self.https))?;
+            let is_only_one = reached.all(|other| other.is_some_and(|other| other.line.id() == inner.line.id()));
+            (is_only_one && self.input.frontends.contains(&inner.section)).then_some((line, inner))
+        })
     }
 
     fn destination(&self, backend: usize) -> Result<Destination<'a>, &'static str> {
@@ -313,15 +330,21 @@ fn has_option(input: &Input<'_>, backend: usize, server: &Line, option: &str) ->
     server.words.iter().skip(3).any(|word| word == option) || is_inherited && !server.has(&format!("no-{option}"))
 }
 
-/// Finds the `bind` line that a server connects to, over TCP or a Unix socket.
+/// Finds the `bind` line that a server connects to for a client of port 443, over TCP or a Unix socket.
 fn local_bind<'a>(input: &Input<'a>, server: &Line) -> Option<LocalBind<'a>> {
+    bind_for_port(input, server, 443)
+}
+
+/// A server without a port gets each connection on the port that its client has used.
+fn bind_for_port<'a>(input: &Input<'a>, server: &Line, client_port: u16) -> Option<LocalBind<'a>> {
     let path = |text: &str| text.strip_prefix("unix@").unwrap_or(text).to_owned();
     let target = path(server.word(2));
-    let socket = address::socket(server.word(2));
+    let socket =
+        address::socket(server.word(2)).or_else(|| address::socket(&format!("{}:{client_port}", server.word(2))));
     let accepts = |bound: &str| match (address::socket(bound), socket) {
         (Some(bound), Some(socket)) => bound == socket || socket.ip().is_loopback() && address::covers(bound, socket),
-        (None, None) => path(bound) == target,
-        _ => false,
+        (None, _) => path(bound) == target,
+        (Some(_), None) => false,
     };
 
     input

@@ -21,7 +21,7 @@ impl MeetingCheck {
             match requested.map(|time| time.elapsed()) {
                 Some(age) if age < REFRESH_TIMEOUT => self.settle(REFRESH_TIMEOUT.saturating_sub(age)).await,
                 Some(age) if age < REFRESH_INTERVAL => {}
-                _ => self.refresh(REFRESH_TIMEOUT).await,
+                _ => self.refresh(REFRESH_TIMEOUT, |_| true).await,
             }
             (matching, others) = self.partition_by_release(number);
         }

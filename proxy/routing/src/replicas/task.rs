@@ -40,6 +40,7 @@ use crate::{
         predictions::Predictions,
         reports::Reports,
         sessions::SuspendedSessions,
+        statuses::Statuses,
     },
     shards::{probe::FailureReports, updates::ShardUpdates},
     tunnel_registry::Tunnels,
@@ -81,6 +82,7 @@ struct Task {
     linked: Arc<AtomicBool>,
     reports: Arc<Reports>,
     predictions: Arc<Predictions>,
+    statuses: Arc<Statuses>,
     /// The time since which this replica has been unable to reach any shard while another replica could.
     isolated_since: Option<Instant>,
     /// Reason shown by `/readyz` while this replica cannot join because a peer rejects it or its clock is wrong.
@@ -110,6 +112,7 @@ pub(crate) fn start(handle: &ClusterHandle, mesh: Mesh, me: Node, parts: Cluster
         linked: Arc::default(),
         reports: Arc::default(),
         predictions: Arc::default(),
+        statuses: Arc::clone(&handle.statuses),
         isolated_since: None,
         refused: None,
         members_changed: false,
@@ -192,7 +195,8 @@ impl Task {
     }
 
     fn mesh_event(&mut self, event: MeshEvent) {
-        if self.parts.challenges.handle(&event, &self.mesh)
+        if self.statuses.handle(&event)
+            || self.parts.challenges.handle(&event, &self.mesh)
             || self.parts.sessions.handle(&event)
             || self.predictions.handle(&event, &self.mesh, &self.parts)
         {

@@ -54,6 +54,10 @@ impl Client {
         Ok(Self { http, address, token })
     }
 
+    pub(super) fn address(&self) -> &str {
+        &self.address
+    }
+
     pub(super) async fn get(&self, path: &str) -> Result<Value, CtlError> {
         self.send(Method::GET, path, None).await
     }

@@ -7,6 +7,7 @@ use std::{
 };
 
 use clap::builder::styling::AnsiColor;
+use common::manual;
 use proxy_status::findings;
 use serde_json::Value;
 
@@ -51,7 +52,11 @@ pub(super) async fn run(
     if !status["findings"].is_array() {
         return Err(client.invalid_response());
     }
-    writeln!(out, "{}", if json { status.to_string() } else { format(&status, Palette::for_stdout()) })?;
+    writeln!(
+        out,
+        "{}",
+        if json { status.to_string() } else { format(&status, client.address(), Palette::for_stdout()) }
+    )?;
 
     match exit_code(&status) {
         0 if wait.is_some() && is_pending(&status) => Err(CtlError::Findings(1)),
@@ -113,15 +118,18 @@ fn colour_of(severity: &Value, otherwise: AnsiColor) -> AnsiColor {
     }
 }
 
-fn format(status: &Value, palette: Palette) -> String {
+fn format(status: &Value, address: &str, palette: Palette) -> String {
     let mut shards: Vec<_> = list(status, "shards").collect();
     if shards.len() > MAX_SHARD_ROWS {
         shards.sort_by_key(|it| it["state"] == "ready" && list(it, "joining").all(|step| step["state"] != "failing"));
     }
 
     let ready = shards.iter().filter(|shard| shard["state"] == "ready").count();
+    let total = count(shards.len() as u64, "shard");
+    let participants = status["participants"].as_u64().map(|number| format!(", {}", count(number, "participant")));
     let replicas = count(status["replicas"].as_u64().unwrap_or(1), "replica");
-    let mut survival = status["survival"].get("text").map_or_else(String::new, |text| cell(text) + "\n");
+    let mut survival = format!("Status page: http://{address}/\n");
+    survival.extend(status["survival"].get("text").map(|text| cell(text) + "\n"));
     survival.extend(list(&status["survival"]["prediction"], "lines").map(|line| format!("  {}\n", cell(line))));
     let summary = palette.paint(&cell(&status["summary"]), colour_of(&status["severity"], AnsiColor::Green));
 
@@ -130,7 +138,7 @@ fn format(status: &Value, palette: Palette) -> String {
         palette.paint_table(&format_joining(&shards)),
         list(status, "findings").map(|finding| format_finding(&label(finding), finding, palette)).collect(),
         list(status, "notes").map(|note| format_finding("NOTE", note, palette)).collect(),
-        format!("{survival}{summary} ({ready} of {} ready, {replicas})", count(shards.len() as u64, "shard")),
+        format!("{survival}{summary} ({ready} of {total} ready, {replicas}{})", participants.unwrap_or_default()),
     ];
 
     parts.retain(|part| !part.is_empty());
@@ -145,14 +153,20 @@ fn format_checks(shards: &[&Value]) -> String {
         other => cell(other),
     };
     let row = |shard: &Value| {
-        ["name", "state", "websocket", "jicofo", "bridges", "login"].map(|it| result(&shard[it])).into()
+        ["name", "state", "websocket", "jicofo", "bridges", "login", "jitsi", "participants"]
+            .map(|it| result(&shard[it]))
+            .into()
     };
 
     let mut rows: Vec<_> = shards.iter().copied().take(MAX_SHARD_ROWS).map(row).collect();
     if shards.len() > rows.len() {
         rows.push(vec![format!("{} more", shards.len() - rows.len())]);
     }
-    table(&["SHARD", "STATE", "WEBSOCKET", "JICOFO", "BRIDGES", "LOGIN"], &rows, !rows.is_empty())
+    table(
+        &["SHARD", "STATE", "WEBSOCKET", "JICOFO", "BRIDGES", "LOGIN", "JITSI", "PARTICIPANTS"],
+        &rows,
+        !rows.is_empty(),
+    )
 }
 
 /// Formats the steps of joining, unless nobody has tried any lately.
@@ -191,7 +205,16 @@ fn format_finding(label: &str, finding: &Value, palette: Palette) -> String {
     let subjects = findings::list(&list(finding, "subjects").map(cell).collect::<Vec<_>>());
     let separator = if subjects.is_empty() { "" } else { ": " };
 
-    format!("{label}{subjects}{separator}{}\n{:10}{}\n", cell(&finding["cause"]), "", cell(&finding["cure"]))
+    let mut lines = vec![format!("{label}{subjects}{separator}{}", cell(&finding["cause"]))];
+    lines.push(manual::for_this_machine(&cell(&finding["cure"])));
+
+    let replicas: Vec<_> = list(finding, "replicas").map(cell).collect();
+    if !replicas.is_empty() {
+        lines.push(format!("Reported by {}.", findings::list(&replicas)));
+    }
+    lines.extend(finding.get("link").map(|link| format!("See {}", manual::for_this_machine(&cell(link)))));
+
+    lines.join(&format!("\n{:10}", "")) + "\n"
 }
 
 #[cfg(test)]
@@ -207,7 +230,7 @@ mod tests {
             "shards": [{"name": "a", "state": "ready", "joining": [step]}],
             "findings": [{"severity": "warning", "cause": "\x1b[5m"}],
         });
-        let [plain, coloured] = [false, true].map(|is_enabled| format(&status, Palette { is_enabled }));
+        let [plain, coloured] = [false, true].map(|is_enabled| format(&status, "localhost", Palette { is_enabled }));
 
         assert!(!plain.contains('\x1b') && coloured.contains("\x1b[31mFAILS\x1b[0m 1/4"), "{coloured}");
         assert_eq!(

@@ -55,7 +55,7 @@ impl Carry for AdminState {
         } = self;
 
         // The other fields follow the counters, which start at zero, or are computed again.
-        let Monitor { evaluator, was_linked, events: _, series: _, prediction: _ } = &*monitor.lock();
+        let Monitor { evaluator, was_linked, events: _, series: _, prediction: _, refreshed: _ } = &*monitor.lock();
 
         let mut items = vec![Item::WasLinked(*was_linked)];
         items.extend(evaluator.ages().map(|(key, age)| Item::Finding(key, age)));

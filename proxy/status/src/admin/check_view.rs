@@ -1,15 +1,20 @@
 //! The results of the meeting check and the steps of joining for one shard, for `/v1/status` and the status page.
 
+use std::collections::HashMap;
+
 use proxy_base::{
     clock::Clock,
     joining::{Counts, Step},
     metrics::JoinRecorder,
 };
-use proxy_meetings::shard_module::Status;
-use router_core::{shard::ShardState, shard_set::Shard};
+use proxy_meetings::shard_module::{Attendance, Status};
+use router_core::{
+    shard::{ShardName, ShardState},
+    shard_set::Shard,
+};
 use serde::Serialize;
 
-use super::AdminState;
+use super::{AdminState, predict::Cached};
 
 /// In all fields, `null` means "not checked".
 #[derive(Serialize)]
@@ -21,6 +26,9 @@ pub(super) struct CheckView {
     media: Option<StepState>,
     /// Whether the shard module is connected.
     module: Option<bool>,
+    /// The build number of Jitsi's web application.
+    jitsi: Option<String>,
+    participants: Option<u64>,
     joining: Vec<StepView>,
 }
 
@@ -41,8 +49,29 @@ enum StepState {
     Untried,
 }
 
+pub(super) struct Participants {
+    /// The counts of the shards whose module is connected.
+    by_shard: HashMap<ShardName, u64>,
+    pub(super) total: Option<u64>,
+}
+
+impl AdminState {
+    /// Counts the participants that the shard modules list, or else those that the replicas relay.
+    pub(super) fn participants(&self) -> Participants {
+        let count = |(shard, meetings): (_, Vec<_>)| (shard, meetings.iter().map(Attendance::participants).sum());
+        let by_shard: HashMap<_, u64> = self.modules.attendance().into_iter().map(count).collect();
+
+        let shards = self.routing.router.shards();
+        let running = shards.iter().filter(|shard| shard.health != ShardState::Down);
+        let listed: Option<u64> = running.map(|shard| by_shard.get(&shard.name)).sum();
+
+        let prediction = self.monitor.lock().prediction.as_ref().and_then(Cached::get);
+        Participants { total: listed.or(prediction.map(|it| it.participants())), by_shard }
+    }
+}
+
 impl CheckView {
-    pub(super) fn new(state: &AdminState, shard: &Shard) -> Self {
+    pub(super) fn new(state: &AdminState, shard: &Shard, participants: &Participants) -> Self {
         let check = if shard.health == ShardState::Down { None } else { state.meeting_check.assessment(&shard.name) };
         let check = check.as_deref();
         let report = state.modules.report(&shard.name);
@@ -61,6 +90,8 @@ impl CheckView {
             login: check.and_then(|it| it.access).map(|access| access.to_string()),
             media: joining.last().and_then(|media| media.state),
             module: state.modules.status(&shard.name).map(|status| status == Status::Connected),
+            jitsi: check.map(|it| it.seen.version.clone()).filter(|version| !version.is_empty()),
+            participants: check.and(participants.by_shard.get(&shard.name).copied()),
             joining,
         }
     }

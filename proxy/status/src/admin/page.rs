@@ -32,7 +32,11 @@ pub(super) fn public_routes() -> Routes<AdminState> {
 
 /// `GET /`
 async fn index(State(state): State<AdminState>) -> Response {
-    Page::html(PROXY.index.replacen(TABLES_PLACEHOLDER, &plain::tables(&PageView::new(&state)), 1))
+    Page::html(PROXY.index.replacen(
+        TABLES_PLACEHOLDER,
+        &plain::tables(&PageView::new(&state, state.site_verdict())),
+        1,
+    ))
 }
 
 /// `GET /page/{file}`

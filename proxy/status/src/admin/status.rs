@@ -13,6 +13,7 @@ use axum::{
 };
 use proxy_base::{
     clock::Clock,
+    local_error,
     metrics::{FrontRefusal, Label, Success},
 };
 use proxy_meetings::shard_module::Attendance;
@@ -24,22 +25,26 @@ use router_core::{
 };
 use serde::{Deserialize, Serialize};
 
-use super::{AdminState, api::ApiError, check_view::CheckView, evacuation::runs_elsewhere, predict::Cached};
+use super::{
+    AdminState, api::ApiError, check_view::CheckView, evacuation::runs_elsewhere, predict::Cached,
+    site::REFRESH_TIMEOUT,
+};
 use crate::findings::{Evaluator, Facts, Losses, ProcessFacts, ReplicaFacts, Settings, ShardFacts, Verdict};
 
 /// Length of one counting period. An event counts as recent during its own period and the next one.
 const PERIOD: Duration = Duration::from_secs(60);
-const REFRESH_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The state that is kept between evaluations of the findings.
 #[derive(Default)]
 pub(super) struct Monitor {
     pub(super) evaluator: Evaluator,
-    pub(super) events: Window<&'static str>,
+    pub(super) events: Window<String>,
     pub(super) was_linked: bool,
     pub(super) prediction: Option<Cached>,
     /// The series of `roompin_findings`.
-    pub(super) series: BTreeMap<[&'static str; 2], i64>,
+    pub(super) series: BTreeMap<[String; 2], i64>,
+    /// The start of the latest finished refresh that another replica has requested.
+    pub(super) refreshed: Option<Instant>,
 }
 
 /// Converts running totals to recent increases.
@@ -70,7 +75,7 @@ impl<K: Eq + Hash> Window<K> {
 }
 
 impl Monitor {
-    /// Computes the findings. Also updates the `roompin_findings` metric and the report that this replica sends to the
+    /// Computes this replica's own findings. Also updates the `roompin_findings` metric and the report that this replica sends to the
     /// other replicas.
     pub(super) fn evaluate(&mut self, state: &AdminState) -> Verdict {
         let now = Instant::now();
@@ -89,7 +94,7 @@ impl Monitor {
 
         self.series.values_mut().for_each(|count| *count = 0);
         for finding in &verdict.findings {
-            *self.series.entry([finding.severity.as_str(), finding.kind]).or_default() += 1;
+            *self.series.entry([finding.severity.as_str(), &finding.kind].map(String::from)).or_default() += 1;
         }
         for (labels, count) in &self.series {
             state.routing.metrics.findings.with_label_values(labels).set(*count);
@@ -103,7 +108,16 @@ impl Monitor {
         let (_, max_rooms) = state.routing.router.limits();
         let (redirect_loops, redirected_peer) = *metrics.redirect_loops.lock();
         let refused = state.refused_reload.load();
-        let mut recent = |name, total| self.events.increase(name, total, now);
+        let mut recent = |name: &str, total| self.events.increase(name.into(), total, now);
+
+        let media = state.media();
+        let mut silent_bridges = Vec::new();
+        for bridge in media.iter().flat_map(|media| &media.bridges) {
+            let name = bridge.name.as_str();
+            let sent = recent(&format!("to {name}"), bridge.bytes_to_bridge);
+            let received = recent(&format!("from {name}"), bridge.bytes_to_clients);
+            silent_bridges.extend((sent > 0 && received == 0).then(|| name.to_owned()));
+        }
 
         ProcessFacts {
             now_ms: Clock::unix_seconds().saturating_mul(1000),
@@ -124,6 +138,9 @@ impl Monitor {
             refused_records: recent("records", state.modules.refused_records()),
             failing_tls: metrics.tls_joining.account.lock().failing(Clock::wall()),
             refused_calls: state.modules.refused_calls(),
+            local_errors: recent("local errors", local_error::count()),
+            refused_flows: recent("flows", media.map_or(0, |media| media.refused())),
+            silent_bridges,
         }
     }
 
@@ -199,6 +216,7 @@ pub(super) struct StatusView {
     ready: bool,
     /// Number of replicas that share pins, including this one.
     replicas: usize,
+    participants: Option<u64>,
     shards: Vec<ShardView>,
 }
 
@@ -217,22 +235,24 @@ pub(super) async fn show(
 ) -> Result<Json<StatusView>, ApiError> {
     let refresh = query?.refresh;
     if refresh {
-        state.meeting_check.refresh(REFRESH_TIMEOUT).await;
+        state.refresh_site().await;
     }
     state.update_prediction(refresh).await;
 
-    let verdict = state.monitor.lock().evaluate(&state);
+    let verdict = state.site_verdict();
+    let participants = state.participants();
     let view = |shard: &Shard| ShardView {
         name: shard.name.clone(),
         state: shard.state,
-        check: CheckView::new(&state, shard),
+        check: CheckView::new(&state, shard, &participants),
     };
 
     let cluster = state.routing.cluster.as_ref();
     let links = cluster.map_or(0, |cluster| cluster.view().members.iter().filter(|it| it.link.is_some()).count());
     let shards = state.routing.router.shards().iter().map(view).collect();
+    let participants = participants.total;
 
-    Ok(Json(StatusView { verdict, ready: state.readiness.is_ready(), replicas: 1 + links, shards }))
+    Ok(Json(StatusView { verdict, ready: state.readiness.is_ready(), replicas: 1 + links, participants, shards }))
 }
 
 #[cfg(test)]

@@ -135,6 +135,12 @@ pub(crate) struct ProcessFacts {
     pub(crate) failing_tls: Vec<Failing>,
     /// Telephone calls that were refused, as long as the reason may last.
     pub(crate) refused_calls: u64,
+    /// Connections that failed for lack of files, ports, memory or CPU time.
+    pub(crate) local_errors: u64,
+    /// Packets for which the media router has refused a new flow.
+    pub(crate) refused_flows: u64,
+    /// The bridges to which the media router sends packets without receiving any.
+    pub(crate) silent_bridges: Vec<String>,
 }
 
 /// A certificate, as the status page lists it.

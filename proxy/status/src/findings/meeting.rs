@@ -42,7 +42,7 @@ pub(super) fn check(
             continue;
         }
 
-        let finding = Critical.finding(fault.kind(), fault.to_string(), cure_for(fault, facts.health()));
+        let finding = Finding::shard_fault(fault.kind(), fault.to_string(), cure_for(fault, facts.health()));
         found.push(if is_slow { finding.after(OVERLOAD_DELAY) } else { finding });
     }
 
@@ -98,7 +98,8 @@ fn check_login(jitsi: &Jitsi, facts: &ShardFacts<'_>, shard: &Assessment, found:
     let is_overloaded = facts.shard.slowness().is_some() || shard.seen.is_limited();
     if shard.is_unverified {
         let cause = "its login cannot be verified, so clients are not sent to it";
-        found.push(login_problem(cause, ADMIT_PROXIES).after(VERIFICATION_DELAY));
+        let finding = Finding::shard_fault("login", cause, ADMIT_PROXIES);
+        found.push(finding.causing(Gap::SameSettings).after(VERIFICATION_DELAY));
     } else if jitsi.requires_login() && shard.seen.is_refused() && facts.report.is_none() && !is_overloaded {
         let cause = "its login cannot be verified again, so after the next restart of nginx, Prosody or this proxy, \
                      clients will not be sent to it";

@@ -19,6 +19,8 @@ const DISCOVERY_DELAY: Duration = Duration::from_secs(15);
 /// Minimum number of recent redirect loops or refused requests for a finding. One looping browser is enough to reach
 /// it, because a browser follows about twenty redirects before it gives up.
 const MIN_EVENTS: u64 = 10;
+/// Time for which failures must recur. It exceeds the two minutes for which a single one counts as recent.
+const RECURRENCE_DELAY: Duration = Duration::from_secs(180);
 const DAY_MS: i64 = 86_400_000;
 
 pub(super) fn check(facts: &Facts<'_>, found: &mut Vec<Finding>) {
@@ -26,6 +28,7 @@ pub(super) fn check(facts: &Facts<'_>, found: &mut Vec<Finding>) {
     check_site(facts, found);
     check_clients(process, found);
     check_calls(process, found);
+    found.extend(check_connections(process).map(|finding| finding.if_it_lasts(RECURRENCE_DELAY)));
     found.extend(process.failing_tls.iter().map(joins::finding));
     found.extend(process.certificates.iter().flat_map(|certificate| check_certificate(certificate, process.now_ms)));
 
@@ -80,6 +83,24 @@ pub(super) fn check(facts: &Facts<'_>, found: &mut Vec<Finding>) {
             Critical.finding("relay", format!("connections cannot be relayed: {error}"), cure).about(&relay.name),
         );
     }
+}
+
+fn check_connections(process: &ProcessFacts) -> impl Iterator<Item = Finding> {
+    let local = (process.local_errors > 0).then(|| {
+        let cure =
+            "Search the log for 'failed for a local reason'. Raise that limit, or stop the program that uses it up.";
+        Critical.finding("local_errors", "connections fail for lack of files, ports, memory or CPU time", cure)
+    });
+    let refused = (process.refused_flows > 0).then(|| {
+        let cure = "'ctl media' shows the reason. If it is 'full', raise media.max_flows.";
+        Critical.finding("media_refused", "the media router refuses new participants", cure)
+    });
+    let silent = process.silent_bridges.iter().map(|bridge| {
+        let cure = "Check that it runs, that it listens on the address in 'ctl media', and that UDP passes both ways.";
+        Critical.finding("bridge_silent", "the bridge does not respond to the media router", cure).about(bridge)
+    });
+
+    local.into_iter().chain(refused).chain(silent)
 }
 
 fn check_site(facts: &Facts<'_>, found: &mut Vec<Finding>) {
@@ -202,4 +223,24 @@ fn check_certificate(certificate: &CertificateRow, now_ms: i64) -> impl Iterator
         found.push(Warning.finding("certificate", cause, cure));
     }
     found.into_iter().map(move |finding| finding.about(subject))
+}
+
+#[cfg(test)]
+mod tests {
+    use std::time::Instant;
+
+    use super::{super::Evaluator, *};
+
+    #[test]
+    fn failing_connections_are_critical_only_if_they_recur() {
+        let process =
+            ProcessFacts { local_errors: 1, refused_flows: 1, silent_bridges: vec!["a".into()], ..Default::default() };
+        let facts =
+            Facts { settings: &Default::default(), process, shards: Vec::new(), replicas: None, prediction: None };
+
+        let (mut evaluator, start) = (Evaluator::default(), Instant::now());
+        let summaries =
+            [0, 120, 180].map(|seconds| evaluator.evaluate(&facts, start + Duration::from_secs(seconds)).summary);
+        assert_eq!(summaries, ["Healthy", "Healthy", "3 critical problems"]);
+    }
 }

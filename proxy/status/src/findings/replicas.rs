@@ -46,7 +46,7 @@ pub(super) fn check(facts: &Facts<'_>, found: &mut Vec<Finding>) {
 
     for (address, report) in replicas.peers.iter().filter_map(|(address, report)| Some((address, report.as_ref()?))) {
         if report.condition.is_isolated {
-            let cure = "Check its firewall, and run 'ctl status' there.";
+            let cure = "Check its firewall, and the shards' addresses in its configuration.";
             found.push(
                 Warning.finding("outvoted", "the replica reaches no shard", cure).about(address).after(SHORT_DELAY),
             );

@@ -7,7 +7,7 @@ use proxy_meetings::{meeting_check::LOOP_CURE, shard_module::Status};
 use router_core::{shard::ShardState, shard_set::CheckProblem};
 
 use super::{
-    Finding, Settings,
+    Facts, Finding, Settings,
     Severity::{Critical, Info, Warning},
     ShardFacts, audit, gaps, joins, meeting,
 };
@@ -20,7 +20,28 @@ const REMOVAL_DELAY: Duration = Duration::from_secs(60);
 const KEY_CURE: &str = "Give the shard the key in shard_module.key_file, with 'roompin-shard setup --key-file -' or as \
                         the file /etc/roompin/shard.key, readable by Prosody's user.";
 
-pub(super) fn check(settings: &Settings, facts: &ShardFacts<'_>, now_ms: i64) -> impl Iterator<Item = Finding> {
+pub(super) fn check(site: &Facts<'_>, found: &mut Vec<Finding>) {
+    let has_working_shard = site.shards.iter().any(|it| it.shard.can_start_meetings());
+
+    for facts in &site.shards {
+        let is_replaced = has_working_shard && !keeps_people_out(facts);
+
+        for mut finding in check_one(site.settings, facts, site.process.now_ms) {
+            if is_replaced && finding.is_shard_fault && finding.severity == Critical {
+                finding.severity = Warning;
+            }
+            found.push(finding);
+        }
+    }
+}
+
+/// Returns whether running calls keep rooms on a faulty shard, so that further participants cannot join them.
+fn keeps_people_out(facts: &ShardFacts<'_>) -> bool {
+    let ends_calls = facts.assessment.as_ref().is_some_and(|it| it.stops_meetings());
+    facts.tunnels > 0 && facts.shard.only_carries_calls() && !ends_calls
+}
+
+fn check_one(settings: &Settings, facts: &ShardFacts<'_>, now_ms: i64) -> impl Iterator<Item = Finding> {
     let shard = facts.shard;
     let mut found = Vec::from_iter(check_state(settings, facts));
 
@@ -77,7 +98,7 @@ fn check_state(settings: &Settings, facts: &ShardFacts<'_>) -> Option<Finding> {
             Critical.finding("outvoted", cause, cure).after(SETTLING_DELAY)
         }
         (Some(problem), ShardState::Down) => {
-            Critical.finding("shard_down", format!("the shard is down: {problem}"), cure_for(facts))
+            Finding::shard_fault("shard_down", format!("the shard is down: {problem}"), cure_for(facts))
         }
         _ if !shard.present && shard.operator.is_none() => {
             let cause = match shard.addresses.is_empty() {
@@ -99,8 +120,13 @@ fn check_state(settings: &Settings, facts: &ShardFacts<'_>) -> Option<Finding> {
             let evacuation = if facts.is_being_evacuated { "; it is being evacuated" } else { "" };
             Info.finding("out_of_service", state() + evacuation, cure)
         }
-        _ if shard.state == ShardState::Down && shard.fitness.allows_meetings() && !shard.is_lost() => Critical
-            .finding("shard_down", state(), "Check the shard's agent, and run 'ctl status' on the other replicas."),
+        _ if shard.state == ShardState::Down && shard.fitness.allows_meetings() && !shard.is_lost() => {
+            Finding::shard_fault(
+                "shard_down",
+                state(),
+                "Check the shard's agent, and its health on the other replicas.",
+            )
+        }
         _ if shard.slowness().is_some() => return None,
         (Some(problem), _) => {
             // Without a `jitsi` section, the server may not run Jitsi and so have no `/http-bind` for the health check.
@@ -122,7 +148,7 @@ fn check_speed(facts: &ShardFacts<'_>) -> Option<Finding> {
     };
 
     Some(if shard.is_lost() {
-        Critical.finding("shard_down", slowness, cure_for(facts))
+        Finding::shard_fault("shard_down", slowness, cure_for(facts))
     } else {
         let cure = "New rooms prefer other shards, and its own stay unless Prosody is silent for 30 s. This ends 20 to \
                     30 s after it has recovered, as after a restart. If it lasts, check Prosody's load and the \

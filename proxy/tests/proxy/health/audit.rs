@@ -15,7 +15,10 @@ use super::{
     shard::{OPEN, SITE, Shard, Shards},
     until_status,
 };
-use crate::support::{Port, Process, TestProxy, nginx, until};
+use crate::{
+    media::namespace::isolated,
+    support::{Port, Process, TestProxy, nginx, until},
+};
 
 const HOUR: Duration = Duration::from_secs(3600);
 
@@ -67,6 +70,19 @@ async fn each_advertised_turn_server_is_tested_for_its_name_and_expiry() {
     for (address, label, text) in cases {
         until_status(&proxy, 1, &format!("{label}  a: TURN over TLS at {address} {text}")).await;
     }
+}
+
+#[tokio::test]
+#[ignore = "needs Prosody and nginx: make test-all"]
+async fn turn_server_that_has_stopped_on_this_machine_is_a_fault() {
+    isolated(&["address add 203.0.113.11/32 dev lo"], async {
+        let service = "external_services = { { type = 'turns', host = '203.0.113.11', port = 5349 } }\n";
+        let a = Shard::edited("a", OPEN, SITE, |configuration| format!("{service}{configuration}")).await;
+        let shards = Shards(a, Shard::start("b", OPEN).await);
+
+        until_status(&shards.proxy("", true).await, 1, "a: TURN over TLS at 203.0.113.11:5349 fails").await;
+    })
+    .await;
 }
 
 #[tokio::test]

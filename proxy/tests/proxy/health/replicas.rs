@@ -56,6 +56,21 @@ async fn peer_that_was_never_reachable_is_shown_and_makes_a_change_incomplete() 
 }
 
 #[tokio::test]
+async fn status_shows_another_replicas_problem_while_that_one_responds() {
+    let cluster = TestCluster::of(1, 2).await;
+    assert!(!cluster.proxy(1).reload("nonsense: 1\n").await);
+
+    let source = format!("({}).\n          See ", cluster.replicas[1].mesh);
+    until_status(cluster.proxy(0), 1, &source).await;
+    until_status(cluster.proxy(0), 1, "reference/findings.md#reload").await;
+    until_status(cluster.proxy(0), 1, &format!("Status page: {}", cluster.proxy(0).admin_url("/"))).await;
+    assert!(!cluster.proxy(0).metrics().await.0.contains("kind=\"reload\""), "the metric has only own findings");
+
+    cluster.proxy(1).process.signal("STOP");
+    until_status(cluster.proxy(0), 0, "the replica is unreachable").await;
+}
+
+#[tokio::test]
 async fn every_replica_reports_a_disagreement() {
     let mut cluster = TestCluster::new(2).await;
     let incomplete = fixed(&cluster.shards[..1]) + "rooms: {parameter: meeting}\n";

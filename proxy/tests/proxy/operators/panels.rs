@@ -46,7 +46,7 @@ async fn panels_and_alerts_query_existing_series() {
 
     let tls = ("roompin_tls_certificate_expiry_timestamp_seconds", "no certificate is served here");
     let lifetime = ("roompin_tls_certificate_lifetime_seconds", tls.1);
-    let faults = (r#"roompin_findings{kind="certificate"}"#, tls.1);
+    let faults = ("roompin_findings", "nothing fails here; health::alarms raises these alerts");
     alerts::check(&prometheus, "roompin-proxy", &[tls, lifetime, faults]).await;
     let empty = [("Certificate expires in", tls.1), ("Shard module connected", "no shard module is configured")];
     dashboards::check(&prometheus, "deploy/grafana/roompin-proxy.json", &empty).await;

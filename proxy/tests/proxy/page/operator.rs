@@ -28,7 +28,7 @@ async fn operator_sees_shard_failure_finds_room_and_drains_shard() {
     }
     let browser = Browser::open(&proxy.admin_url("/")).await;
     browser.until("three shards are shown", "return document.querySelectorAll('#shard-rows tr').length === 3").await;
-    browser.until_text("#f-people", "24").await;
+    browser.until_text("#f-people-note", "24 tunnels").await;
     assert_eq!(browser.text("#f-shards").await, "3 of 3");
     assert_eq!(browser.text("#health").await, "No problem found, but not everything is checked");
     browser.until_text("#shard-rows", &a.addr.to_string()).await;

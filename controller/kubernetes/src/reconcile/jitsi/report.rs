@@ -12,7 +12,7 @@ use controller_plan::{
 };
 use kube::ResourceExt;
 
-use super::reconciler::JitsiReconciler;
+use super::{reconciler::JitsiReconciler, shared_objects::MissingEntrance};
 use crate::{
     apply,
     observe::{self, rollout::Rollout},
@@ -20,16 +20,18 @@ use crate::{
     status::{ADDITIONAL_PORTS, Fact, Readiness, false_since, find, holds, kinds, warnings},
 };
 
+const NO_MEETING: &str = "NoMeeting";
+
 impl JitsiReconciler<'_> {
-    /// Builds the status. `refused` is a write that the API server rejected. `proxy` describes a proxy or media router
-    /// that is not ready yet. `turn` describes what the TURN server and the shared services are waiting for. The Jitsi
+    /// Builds the status. `refused` is a write that the API server rejected. `proxy` is what participants lack to
+    /// connect. `turn` describes what the TURN server and the shared services are waiting for. The Jitsi
     /// counts as available without the TURN server and the shared services, because most participants do not need them.
     pub(super) fn status(
         &self,
         view: &[Observed],
         plan: &Plan,
         refused: Option<&apply::Error>,
-        proxy: Option<&str>,
+        proxy: Option<&MissingEntrance>,
         turn: Option<String>,
         rollout: &Rollout,
     ) -> JitsiStatus {
@@ -95,13 +97,13 @@ impl JitsiReconciler<'_> {
         };
 
         let refused = refused.and_then(apply::Error::obstacle);
-        let all: Vec<_> = [refused, proxy.map(str::to_owned), waiting_for, turn.filter(|_| !self.model.paused)]
+        let all: Vec<_> = [refused, proxy.map(|it| it.what.clone()), waiting_for, turn.filter(|_| !self.model.paused)]
             .into_iter()
             .flatten()
             .collect();
         let waiting_for = (!all.is_empty()).then(|| all.join(", ")).or(rollout.pending());
 
-        let mut facts = self.facts(&owned, phase, ready, proxy.is_some(), waiting_for.as_deref());
+        let mut facts = self.facts(&owned, phase, ready, proxy, waiting_for.as_deref());
         facts.extend(self.proxy_condition(ready > 0));
         facts.extend(self.login_condition(view));
         facts.extend(route);
@@ -165,17 +167,36 @@ impl JitsiReconciler<'_> {
         }
     }
 
+    /// The reason `ShardsMissing` means that people can still meet, or that the first shard is starting.
+    fn available_condition(&self, ready: usize, proxy: Option<&MissingEntrance>, message: String) -> Fact {
+        let unavailable = |reason, message| Fact::new(kinds::AVAILABLE, false, reason, message);
+        let was_serving = self.jitsi.status.as_ref().is_some_and(|old| {
+            old.ready_shards > 0 || find(&old.conditions, kinds::AVAILABLE).is_some_and(|it| it.reason == NO_MEETING)
+        });
+
+        if ready == 0 && self.model.shards > 0 {
+            unavailable(if was_serving { NO_MEETING } else { "ShardsMissing" }, message)
+        } else if let Some(missing) = proxy {
+            unavailable(missing.reason, message)
+        } else if self.proxies.as_ref().is_some_and(ProxyViews::has_outage) {
+            unavailable(NO_MEETING, "The proxies report that no meeting can start.".into())
+        } else if ready < self.model.shards {
+            unavailable("ShardsMissing", message)
+        } else {
+            Fact::new(kinds::AVAILABLE, true, "ShardsReady", message)
+        }
+    }
+
     fn facts(
         &self,
         owned: &[&JitsiShard],
         phase: Phase,
         ready: i32,
-        proxy_missing: bool,
+        proxy: Option<&MissingEntrance>,
         waiting: Option<&str>,
     ) -> Vec<Fact> {
         let wanted = self.model.shards;
         let ready = usize::try_from(ready).unwrap_or_default();
-        let all_ready = ready >= wanted;
 
         // During a replacement, more shards than desired can be ready.
         let total = wanted.max(ready);
@@ -212,14 +233,7 @@ impl JitsiReconciler<'_> {
         };
 
         let mut facts = vec![
-            match (all_ready, proxy_missing) {
-                (false, _) => Fact::new(kinds::AVAILABLE, false, "ShardsMissing", message),
-                (true, true) => Fact::new(kinds::AVAILABLE, false, "NoProxy", message),
-                (true, false) if self.proxies.as_ref().is_some_and(ProxyViews::has_outage) => {
-                    Fact::new(kinds::AVAILABLE, false, "NoMeeting", "The proxies report that no meeting can start.")
-                }
-                (true, false) => Fact::new(kinds::AVAILABLE, true, "ShardsReady", message),
-            },
+            self.available_condition(ready, proxy, message),
             of_shards(kinds::SIGNALLING),
             of_shards(kinds::BRIDGES),
             if self.model.sample.recorders.is_some() {

@@ -25,6 +25,13 @@ use crate::{
 /// Time for which a starting proxy delays the next change. That change may be the repair of a proxy that cannot start.
 const PROXY_START_TIMEOUT: Duration = Duration::from_secs(60);
 
+/// A proxy, a media router or a public address without which nobody can meet.
+pub(super) struct MissingEntrance {
+    /// The reason of the condition `Available`.
+    pub(super) reason: &'static str,
+    pub(super) what: String,
+}
+
 impl JitsiReconciler<'_> {
     pub(super) fn shared_objects(&self) -> JitsiObjects {
         let secret = |suffix: &str| self.live.typed("Secret", &format!("{}-proxy-{suffix}", self.model.name));
@@ -153,18 +160,42 @@ impl JitsiReconciler<'_> {
         Ok(!observe::pods(&self.context.client, &self.model.namespace, selector).await?.is_empty())
     }
 
-    /// Describes the proxy or media router that must become ready before participants can connect, if there is one.
-    pub(super) async fn missing_proxy(&self) -> Result<Option<String>, apply::Error> {
+    /// Returns what participants lack to reach the shards or the bridges, if anything.
+    pub(super) async fn missing_entrance(&self) -> Result<Option<MissingEntrance>, apply::Error> {
         let proxies = self.model.edge.as_ref().is_some_and(|edge| edge.proxy.replicas > 0);
         let routers = self.model.sample.bridges.exposure == ExposureType::Router;
 
         let required = [(proxies, Component::Proxy, "a proxy"), (routers, Component::Media, "a media router")];
         for (wanted, component, what) in required {
             if wanted && let Some(why) = self.why_unready(component).await? {
-                return Ok(Some(format!("{what} to be ready{why}")));
+                return Ok(Some(MissingEntrance { reason: "NoProxy", what: format!("{what} to be ready{why}") }));
             }
         }
-        Ok(None)
+
+        Ok(self.service_without_address().await?.map(|name| MissingEntrance {
+            reason: "NoMediaAddress",
+            what: format!("an address for Service {name}, from your cluster's load balancer"),
+        }))
+    }
+
+    /// Returns the Service whose address the running bridges advertise, if its load balancer no longer has one.
+    async fn service_without_address(&self) -> Result<Option<String>, apply::Error> {
+        let (model, bridges) = (&self.model, &self.model.sample.bridges);
+        let (name, selector) = match bridges.exposure {
+            ExposureType::Router => (build::name(&model.name, Component::Media), build::udp_bridges(&model.name)),
+            ExposureType::LoadBalancer => (build::balancer_name(&model.name), format!("{JITSI_LABEL}={}", model.name)),
+            _ => return Ok(None),
+        };
+
+        let has_own_address = !bridges.advertise.is_empty() || model.sample.media.node_port;
+        let has_address = self.live.typed("Service", &name).is_some_and(|service| !ingress_hosts(&service).is_empty());
+        if has_own_address || has_address {
+            return Ok(None);
+        }
+
+        let pods = observe::pods(&self.context.client, &model.namespace, &selector).await?;
+        let uses_service = |pod| bridges.exposure == ExposureType::Router || build::balanced_port(pod).is_some();
+        Ok(pods.iter().any(uses_service).then_some(name))
     }
 
     /// Returns the longest time for which a proxy has not fitted on any node.

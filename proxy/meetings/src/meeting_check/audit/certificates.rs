@@ -2,7 +2,7 @@
 
 use std::{
     io::{self, ErrorKind},
-    net::SocketAddr,
+    net::{IpAddr, SocketAddr, UdpSocket},
     sync::{Arc, LazyLock},
 };
 
@@ -70,7 +70,7 @@ pub enum TurnResult {
     /// The certificate has the server's name, but this machine cannot verify it. Browsers may trust its authority.
     Unverified(Validity),
     WrongName,
-    /// The server does not speak TLS, or the shard's own machine refuses the connection.
+    /// The server does not speak TLS, or the shard's or the proxy's own machine refuses the connection.
     Failed(io::Error),
     /// Clients may well reach the server, because they come from the outside.
     Unreachable(io::Error),
@@ -112,15 +112,23 @@ async fn resolve(host: &str, port: u16) -> io::Result<(ServerName<'static>, Vec<
 }
 
 async fn test_turn(target: Target<'_>, address: SocketAddr, name: &ServerName<'static>) -> TurnResult {
-    // `/etc/hosts` often gives the site's name a loopback address, on which the TURN server need not listen.
-    let is_shard = !address.ip().is_loopback() && target.addresses.iter().any(|own| own.ip() == address.ip());
-
     match read_chain(&Connector::default(), address, name.clone()).await {
         Ok(chain) => judge(&chain, name).unwrap_or(TurnResult::WrongName),
         Err(error) if error.kind() == ErrorKind::InvalidData => TurnResult::Failed(error),
-        Err(error) if error.kind() == ErrorKind::ConnectionRefused && is_shard => TurnResult::Failed(error),
+        Err(error) if error.kind() == ErrorKind::ConnectionRefused && is_of_site(address.ip(), target.addresses) => {
+            TurnResult::Failed(error)
+        }
         Err(error) => TurnResult::Unreachable(error),
     }
+}
+
+/// Returns whether an address belongs to the shard or to this machine, so that no router or NAT can have refused it.
+fn is_of_site(address: IpAddr, of_shard: &[SocketAddr]) -> bool {
+    // `/etc/hosts` often gives the site's name a loopback address, on which the TURN server need not listen.
+    if address.is_loopback() {
+        return false;
+    }
+    of_shard.iter().any(|own| own.ip() == address) || UdpSocket::bind((address, 0)).is_ok()
 }
 
 /// Returns `None` if the certificate is not for `name`.

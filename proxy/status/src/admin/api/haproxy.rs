@@ -24,7 +24,10 @@ pub(in crate::admin) async fn show(State(state): State<AdminState>) -> Result<Js
     let mut view = View::clone(&state.haproxy.get().ok_or_else(missing)?.view());
 
     let findings = state.monitor.lock().evaluate(&state).findings;
-    let is_blocking = |it: &&Finding| it.severity == Severity::Critical || BLOCKING_KINDS.contains(&it.kind);
+    let is_blocking = |it: &&Finding| {
+        let is_fault = it.is_shard_fault && it.severity != Severity::Info;
+        it.severity == Severity::Critical || is_fault || BLOCKING_KINDS.contains(&it.kind.as_ref())
+    };
     view.obstacles.extend(findings.iter().filter(is_blocking).map(describe));
     view.obstacles.extend(restart_obstacle(&state).await);
 

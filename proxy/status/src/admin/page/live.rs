@@ -102,7 +102,7 @@ impl Live {
 impl Sent {
     /// Computes the next update, which contains only what changed since the previous one.
     fn next_update(&mut self, state: &AdminState) -> String {
-        let view = PageView::new(state);
+        let view = PageView::new(state, state.publish_verdict());
         let before = std::mem::replace(&mut self.at_ms, state.routing.clock.now().0);
         let seconds = Duration::from_millis(self.at_ms.saturating_sub(before)).as_secs_f64();
 

@@ -113,8 +113,10 @@ pub(super) fn tables(view: &PageView) -> String {
 
 fn findings(verdict: &Verdict) -> String {
     let item = |finding: &Finding| {
-        let Finding { severity, subjects, cause, cure, .. } = finding;
-        format!("<li>{} {}: {}. {}</li>", severity.as_str(), escape(&list(subjects)), escape(cause), escape(cure))
+        let Finding { severity, subjects, cause, cure, replicas, link, .. } = finding;
+        let source = if replicas.is_empty() { String::new() } else { format!(" Reported by {}.", list(replicas)) };
+        let text = escape(&format!("{} {}: {cause}. {cure}{source}", severity.as_str(), list(subjects)));
+        format!("<li>{text} <a href=\"{}\">Explanation</a></li>", escape(link))
     };
 
     let items: String = verdict.findings.iter().chain(&verdict.notes).map(item).collect();

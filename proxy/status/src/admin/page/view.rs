@@ -39,6 +39,7 @@ pub(super) struct ProcessStatus {
     pub(super) not_ready: Option<String>,
     pub(super) rooms: usize,
     pub(super) max_rooms: usize,
+    participants: Option<u64>,
     /// Whether write requests need a token.
     needs_token: bool,
     /// Whether `admin.room_names` is enabled.
@@ -110,9 +111,10 @@ pub(super) struct LinkRow {
 impl PageView {
     /// Captures the current state from counters, the shard set and the cluster view. The cost does not depend on the
     /// number of rooms or tunnels.
-    pub(super) fn new(state: &AdminState) -> Self {
+    pub(super) fn new(state: &AdminState, verdict: Verdict) -> Self {
         let view = state.routing.cluster.as_ref().map(proxy_routing::replicas::ClusterHandle::view);
         let shards = state.routing.router.shards();
+        let participants = state.participants();
         let row = |shard: &router_core::shard_set::Shard| {
             let counters = state.routing.metrics.shard(shard.id);
             let here = u64::try_from(counters.tunnels_open.get()).unwrap_or(0);
@@ -128,7 +130,7 @@ impl PageView {
                 operator_weight: shard.ordered_weight,
                 queued: counters.queued.get(),
                 lately: counters.recent_status(),
-                check: CheckView::new(state, shard),
+                check: CheckView::new(state, shard, &participants),
                 traffic: 0.0,
                 rooms: state.routing.router.rooms_on(shard.id),
                 people: cluster_tunnels.unwrap_or(here),
@@ -140,13 +142,14 @@ impl PageView {
         };
 
         Self {
-            verdict: state.monitor.lock().evaluate(state),
+            verdict,
             own: ProcessStatus {
                 version: env!("CARGO_PKG_VERSION"),
                 started_ms: state.routing.clock.started().0,
                 not_ready: state.readiness.check().err(),
                 rooms: state.routing.router.len(),
                 max_rooms: state.routing.router.limits().1,
+                participants: participants.total,
                 needs_token: state.token.load().is_some(),
                 room_names: state.room_names.load(Ordering::Relaxed),
                 expects_shards: state.expects_shards.load(Ordering::Relaxed),
