@@ -88,7 +88,7 @@ impl Import {
             report
                 .insert(0, "warning: the result contains passwords; --out writes a file that only you can read".into());
         }
-        let _ = writeln!(err, "{}", report.join("\n"));
+        let _ = writeln!(err, "{}", common::manual::for_this_machine(&report.join("\n")));
 
         let header =
             withheld_shards.map(|shards| format!("# {}\n", summary::withheld_advice(shards))).unwrap_or_default();

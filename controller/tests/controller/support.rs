@@ -125,16 +125,21 @@ impl TestController {
             .any(|line| line.contains("result=\"error\"") && !line.ends_with(" 0"))
     }
 
-    /// Returns the value that the first controller exports for a shard.
-    pub(crate) fn shard_metric(&self, shard: &str, name: &str) -> Option<f64> {
+    /// Returns the metrics of the first controller for the given resources.
+    pub(crate) fn metrics_with(&self, load: LoadSample) -> String {
         let metrics = &self.controllers[0].metrics;
-        let shards = vec![([self.namespace(), shard].map(str::to_owned), [None; 3])];
-        let load = LoadSample { shards, ..LoadSample::default() };
         metrics.leads(true);
         metrics.know_groups(move || (Vec::new(), load.clone()));
+        metrics.text()
+    }
+
+    /// Returns the value that the first controller exports for a shard.
+    pub(crate) fn shard_metric(&self, shard: &str, name: &str) -> Option<f64> {
+        let shards = vec![([self.namespace(), shard].map(str::to_owned), [None; 3])];
+        let metrics = self.metrics_with(LoadSample { shards, ..LoadSample::default() });
 
         let family = format!("roompin_controller_shard_{name}{{");
-        metrics.text().lines().find(|line| line.starts_with(&family))?.rsplit(' ').next()?.parse().ok()
+        metrics.lines().find(|line| line.starts_with(&family))?.rsplit(' ').next()?.parse().ok()
     }
 
     /// Starts a controller, applies the published sample and waits until its shard is ready.

@@ -9,6 +9,7 @@ use std::{
 };
 
 use clap::Args;
+use common::manual;
 use proxy_config::{Config, Finding};
 
 use crate::{
@@ -60,6 +61,14 @@ pub struct Import {
 /// # Errors
 /// Returns a message if the input cannot be read or converted.
 pub fn run(args: &Import, out: &mut impl Write, err: &mut impl Write) -> Result<ExitCode, String> {
+    let mut report = Vec::new();
+    let result = convert(args, out, &mut report);
+
+    let _ = write!(err, "{}", manual::for_this_machine(&String::from_utf8_lossy(&report)));
+    result.map_err(|message| manual::for_this_machine(&message))
+}
+
+fn convert(args: &Import, out: &mut impl Write, err: &mut impl Write) -> Result<ExitCode, String> {
     let files = expand_directories(&args.files)?;
     let with_path = |path: &Path, error: io::Error| format!("{}: {error}", path.display());
     let texts: Vec<String> = files

@@ -15,6 +15,7 @@ use std::{
     process::ExitCode,
 };
 
+use common::manual;
 use proxy_config::{Checked, ConfigErrors, Finding, report_warnings};
 
 pub(super) use self::args::Init;
@@ -78,7 +79,7 @@ pub(super) fn run(options: &Init, out: &mut impl Write, err: &mut impl Write) ->
     };
     let Err(error) = result else { return ExitCode::SUCCESS };
 
-    let _ = writeln!(err, "{error}\n{outcome}");
+    let _ = writeln!(err, "{}\n{outcome}", manual::for_this_machine(&error.to_string()));
     ExitCode::from(match error {
         InitError::Usage(_) => EXIT_USAGE,
         InitError::Shards(_) => EXIT_UNAVAILABLE,
@@ -110,7 +111,7 @@ fn initialise(options: &Init, out: &mut impl Write, err: &mut impl Write) -> Res
     let written = files.finish(&text)?;
 
     let _ = report_warnings(&path, &checked.loaded.warnings, err);
-    let _ = write!(out, "{}", advice::render(&plan, &written));
+    let _ = write!(out, "{}", manual::for_this_machine(&advice::render(&plan, &written)));
     Ok(())
 }
 

@@ -64,7 +64,10 @@ async fn controller_panels_and_alerts_query_existing_metrics() {
     alerts::check(
         &prometheus,
         "roompin-controller",
-        &[(r#"roompin_controller_group_stress{kind="jvb"}"#, "simulated bridges report no load")],
+        &[
+            (r#"roompin_controller_group_stress{kind="jvb"}"#, "simulated bridges report no load"),
+            ("roompin_controller_jitsi_critical", "people can meet"),
+        ],
     )
     .await;
     dashboards::check(&prometheus, "deploy/grafana/roompin-controller.json", &EMPTY_PANELS).await;

@@ -1,6 +1,6 @@
 //! The status is accurate and complete from creation on, even when the API server rejects requests.
 
-use controller::api::Phase;
+use controller::{api::Phase, metrics::LoadSample};
 use serde_json::json;
 use testkit::{Fault, MERGE};
 
@@ -48,6 +48,26 @@ async fn jitsi_follows_its_degraded_shard_while_its_other_writes_fail() {
         kit.jitsis().get("jitsi-sample").await.unwrap().status.unwrap().phase == Some(Phase::Degraded)
     })
     .await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn jitsi_is_critical_only_while_no_shard_is_ready() {
+    let kit = TestController::sample().await;
+    kit.scale(2).await;
+    kit.wait_ready(2).await;
+
+    for (prosody, is_ready, text, is_critical) in [
+        ("jitsi-sample-0-prosody-0", false, "1 of 2", false),
+        ("jitsi-sample-1-prosody-0", false, "0 of 2", true),
+        ("jitsi-sample-1-prosody-0", true, "1 of 2", false),
+    ] {
+        kit.nodes().set_ready(prosody, is_ready);
+        let status = kit.wait_for_condition("Available", "False", text).await;
+
+        let load = LoadSample { jitsis: vec![(["a", "b"].map(str::to_owned), status)], ..LoadSample::default() };
+        let series = r#"roompin_controller_jitsi_critical{jitsi="b",namespace="a",reason="NoMeeting"} 1"#;
+        assert_eq!(kit.metrics_with(load).contains(series), is_critical, "{text}");
+    }
 }
 
 #[tokio::test(start_paused = true)]

@@ -63,7 +63,8 @@ pub(super) fn initialise(options: &Init, path: &Path, out: &mut impl Write) -> R
     for note in project.notes(pair.is_some()) {
         let _ = writeln!(report, "Note: {note}");
     }
-    let _ = write!(out, "{report}{}", text::next_steps(&project, existing.is_none()));
+    report += &text::next_steps(&project, existing.is_none());
+    let _ = write!(out, "{}", common::manual::with_urls(&report));
     Ok(())
 }
 

@@ -152,7 +152,7 @@ async fn bridges_are_recovering_after_a_stall_that_makes_jicofo_give_them_up() {
     shards.0.prosody.process.signal("CONT");
 
     let proxy = shards.proxy("", true).await;
-    until_status(&proxy, 2, "  a: no bridge accepts conferences (1 recovering)").await;
+    until_status(&proxy, 1, "  a: no bridge accepts conferences (1 recovering)").await;
 }
 
 #[tokio::test]

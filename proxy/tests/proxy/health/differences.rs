@@ -109,7 +109,7 @@ async fn machine_without_the_current_accounts_gets_new_rooms_only_if_no_other_do
 
     report(&shards.1, r#"{"is_current": false, "findings": []}"#);
     shards.0.nginx.kill();
-    until_status(&proxy, 2, "remove its DNS record").await;
+    until_status(&proxy, 1, "remove its DNS record").await;
     assert_eq!(shards_of_new_rooms(&proxy, "alone").await, ["b".to_owned()].into());
 }
 

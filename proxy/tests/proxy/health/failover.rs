@@ -30,8 +30,9 @@ async fn session_keeps_its_own_room_unless_the_fault_has_ended_its_call() {
         session.bind().await.unwrap();
 
         shards.0.set_fault(fault);
-        until_status(&proxy, 2, "a: ").await;
         proxy.until_state("a", "down").await;
+        // A call that keeps its room on the faulty shard keeps further participants out.
+        until_status(&proxy, if expected == "a" { 2 } else { 1 }, "a: ").await;
         session.send_iq("get", DOMAIN, "<ping xmlns='urn:xmpp:ping'/>").await.unwrap();
 
         poll_until("the idle room moves", async || proxy.visit("idle").await, |shard| shard == "b").await;
@@ -117,7 +118,7 @@ async fn lost_sessions_do_not_keep_their_room_on_a_shard_whose_jicofo_finds_no_b
     proxy.put("board", "a").await;
 
     shards.0.set_fault("jicofo-absent");
-    until_status(&proxy, 2, "unknown to Jicofo").await;
+    until_status(&proxy, 1, "unknown to Jicofo").await;
     let mut sessions = [resume_lost_session(&proxy).await, resume_lost_session(&proxy).await];
 
     for session in &mut sessions {

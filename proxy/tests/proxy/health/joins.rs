@@ -149,6 +149,7 @@ async fn failure_of_a_shard_is_remembered_with_the_calls_that_it_cut() {
     proxy.put("board", "a").await;
     let calls = [enter(proxy.front(), "ann").await, enter(proxy.front(), "bob").await];
     until_status(&proxy, 0, "ok 2/2").await;
+    until_status(&proxy, 0, "1 replica, 2 participants)").await;
 
     // This participant hangs up just before the failure.
     drop(enter(proxy.front(), "cy").await);
@@ -158,7 +159,7 @@ async fn failure_of_a_shard_is_remembered_with_the_calls_that_it_cut() {
     shards.0.prosody.process.kill();
     proxy.until_state("a", "down").await;
     drop(calls);
-    until_status(&proxy, 2, "Include").await;
+    until_status(&proxy, 1, "Include").await;
     assert_eq!(proxy.visit("board").await, "b");
 
     shards.0.prosody.process.restart();

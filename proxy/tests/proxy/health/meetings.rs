@@ -58,7 +58,7 @@ async fn correct_sites_raise_no_alarm_during_a_reload_a_drain_and_an_upgrade() {
         let configuration = |uses_module| shards.configuration(fields, uses_module) + UPGRADE_SOCKET;
         let proxy = TestProxy::start(&configuration(false)).await;
         assert_eq!(destinations(&proxy).await, "ab");
-        until_status(&proxy, 0, &format!("not checked  {shown}\n")).await;
+        until_status(&proxy, 0, &format!("not checked  {shown}  ")).await;
         until_status(&proxy, 0, "bridges are not checked").await;
 
         assert!(proxy.reload(&configuration(true)).await);
@@ -96,7 +96,7 @@ async fn failing_shard_keeps_its_rooms_and_gets_new_ones_only_if_all_fail() {
 
         for (fault, cause) in faults {
             shards.0.set_fault(fault);
-            until_status(&proxy, 2, &format!("a: {cause}")).await;
+            until_status(&proxy, 1, &format!("a: {cause}")).await;
             assert_eq!(destinations(&proxy).await, "b", "{fault}");
             assert_eq!(proxy.visit("board").await, "a");
             assert_eq!(run(&proxy, "ctl evacuate b").await.0, 1);
@@ -145,7 +145,7 @@ async fn rooms_survive_a_restart_of_nginx_and_leave_a_shard_whose_bridge_stays_f
     assert_eq!(proxy.visit("board").await, "b");
 
     shards.0.set_fault("");
-    until_status(&proxy, 2, "1 recovering").await;
+    until_status(&proxy, 1, "1 recovering").await;
 }
 
 #[tokio::test]

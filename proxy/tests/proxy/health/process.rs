@@ -60,7 +60,7 @@ async fn shard_that_leads_back_to_the_proxy_is_named_before_any_client_fails() {
             });
         }
     });
-    until_status(&proxy, 2, "address leads back to the proxy").await;
+    until_status(&proxy, 1, "address leads back to the proxy").await;
 }
 
 #[tokio::test]
@@ -158,7 +158,7 @@ async fn pages_without_tls_are_reported_unless_they_are_local() {
     for page in ["https://meet.example", "http://localhost:8000", "http://127.0.0.1", "http://[::1]"] {
         load_application(page).await;
         let (_, status) = run(&proxy, "ctl status").await;
-        assert!(!status.contains("http://"), "{page}: {status}");
+        assert!(!status.contains("pages at http://"), "{page}: {status}");
     }
 }
 

@@ -56,7 +56,7 @@ async fn site_with_a_password_is_checked_only_with_credentials() {
     assert_eq!(proxy.get("/http-bind?room=board").await.status, 401, "clients need their own credentials");
 
     let restarted = TestProxy::start(&with_strict_check(&shards.configuration(&fields, false))).await;
-    until_status(&restarted, 0, "not checked  jwt\n").await;
+    until_status(&restarted, 0, "not checked  jwt  ").await;
 
     let output = run(&proxy, "ctl status").await.1 + &proxy.process.log();
     assert!(!output.contains("sesame") && !output.contains("ZmFtaWx5"), "{output}");
@@ -77,7 +77,7 @@ async fn site_below_a_path_is_checked_only_with_that_path() {
     until_status(&proxy, 0, "config.js computes settings that are therefore not checked: websocket").await;
 
     shards.0.set_fault("jicofo-stopped");
-    until_status(&proxy, 2, "a: Jicofo does not respond").await;
+    until_status(&proxy, 1, "a: Jicofo does not respond").await;
 }
 
 #[tokio::test]
@@ -86,7 +86,7 @@ async fn shard_that_hides_the_site_gets_no_new_rooms_if_another_serves_it() {
     let shards = shards_with(OPEN, "return 302 https://login.example/;", SITE).await;
     let proxy = shards.proxy("", false).await;
 
-    until_status(&proxy, 2, "a: the XMPP WebSocket's handshake gets status 302").await;
+    until_status(&proxy, 1, "a: the XMPP WebSocket's handshake gets status 302").await;
     proxy.until_state("a", "draining").await;
 }
 

@@ -13,7 +13,7 @@ from pathlib import Path
 
 from cryptography.fernet import Fernet, InvalidToken
 
-from .. import files, network, state
+from .. import files, network, report, state
 from ..files import File
 from ..options import LocalProxy
 from ..problem import Problem, Refusal
@@ -76,7 +76,7 @@ class Service:
             files.write(PUBLISHED / "site", None)
 
         for finding in (it for it in findings if it not in self.findings):
-            print(f"{finding.cause}. {finding.cure}")
+            print(report.with_links(f"{finding.cause}. {finding.cure}"))
         self.findings = findings
 
         is_current = not local.is_copy or self._has_followed()
