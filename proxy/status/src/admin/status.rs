@@ -153,6 +153,7 @@ impl Monitor {
         let facts = ShardFacts {
             shard,
             tunnels: in_cluster.map_or(counters.tunnels_open.get().unsigned_abs(), u64::from),
+            has_own_calls: state.routing.router.has_calls_on(shard.id),
             is_being_evacuated: state.evacuations.is_running(&shard.name) || runs_elsewhere(&state.routing, shard),
             check_failure: status.last_failure,
             state_age: Clock::wall().since(Timestamp(status.since_ms)),

@@ -163,6 +163,8 @@ pub(crate) struct ShardFacts<'a> {
     pub(crate) shard: &'a Shard,
     /// Open tunnels on all replicas.
     pub(crate) tunnels: u64,
+    /// Whether any call runs through this replica, including BOSH sessions and the tunnels of its old processes.
+    pub(crate) has_own_calls: bool,
     /// Whether any replica is moving the shard's rooms.
     pub(crate) is_being_evacuated: bool,
     /// The latest failure of a health check.

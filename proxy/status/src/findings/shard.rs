@@ -38,7 +38,8 @@ pub(super) fn check(site: &Facts<'_>, found: &mut Vec<Finding>) {
 /// Returns whether running calls keep rooms on a faulty shard, so that further participants cannot join them.
 fn keeps_people_out(facts: &ShardFacts<'_>) -> bool {
     let ends_calls = facts.assessment.as_ref().is_some_and(|it| it.stops_meetings());
-    facts.tunnels > 0 && facts.shard.only_carries_calls() && !ends_calls
+    let has_calls = facts.tunnels > 0 || facts.has_own_calls;
+    has_calls && facts.shard.only_carries_calls() && !ends_calls
 }
 
 fn check_one(settings: &Settings, facts: &ShardFacts<'_>, now_ms: i64) -> impl Iterator<Item = Finding> {

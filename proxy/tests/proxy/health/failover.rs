@@ -30,9 +30,9 @@ async fn session_keeps_its_own_room_unless_the_fault_has_ended_its_call() {
         session.bind().await.unwrap();
 
         shards.0.set_fault(fault);
-        proxy.until_state("a", "down").await;
-        // A call that keeps its room on the faulty shard keeps further participants out.
+        // A call that keeps its room on the faulty shard keeps further participants out, which is critical.
         until_status(&proxy, if expected == "a" { 2 } else { 1 }, "a: ").await;
+        proxy.until_state("a", "down").await;
         session.send_iq("get", DOMAIN, "<ping xmlns='urn:xmpp:ping'/>").await.unwrap();
 
         poll_until("the idle room moves", async || proxy.visit("idle").await, |shard| shard == "b").await;

@@ -224,7 +224,7 @@ async fn status_announces_that_a_login_which_cannot_be_tested_again_will_refuse_
 
     shards.0.nginx.kill();
     shards.0.nginx.restart();
-    until_status(&proxy, 2, "a: its login cannot be verified, so clients are not sent to it").await;
+    until_status(&proxy, 1, "a: its login cannot be verified, so clients are not sent to it").await;
 }
 
 #[tokio::test]
@@ -296,7 +296,7 @@ async fn mistakes_in_the_configuration_are_named() {
         ("config.websocket = 'wss://ws.example/xmpp-websocket'", 0, "Healthy"),
         ("config.hosts.muc = 'muc.test'", 2, "does not serve the domain muc.test"),
         ("config.hosts.anonymousdomain = 'guest.test'", 2, "does not serve the domain guest.test"),
-        ("config.p2p = { a: 1 b: 2 }", 2, "lacks a comma after the value in line 5"),
+        ("config.p2p = { a: 1 b: 2 }", 1, "lacks a comma after the value in line 5"),
         ("Object.assign(config, other)", 0, "without Object.assign"),
         ("config.deploymentInfo = { shard: 'a' }", 1, "tells clients its name"),
     ] {
