@@ -1074,7 +1074,9 @@
   shape: switch
   default: "`off`"
   values: section, `off`
-  about: The [media router](../media.md#the-media-router), which serves all bridges on one UDP port.
+  about: >-
+    The [media router](../media.md#the-media-router), which serves all bridges on one UDP port. Without `shards`,
+    `listen` and `tls`, the process only routes media.
 - path: media.listen
   default: "`[::]:10000`"
   values: address to listen on

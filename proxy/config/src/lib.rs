@@ -1,6 +1,6 @@
 //! The configuration as plain data. The submodules parse and validate the file; sockets are bound elsewhere.
 //!
-//! Every default is a named constant in [`defaults`], with its rationale. `docs/reference/configuration.md` describes
+//! Every default is a named constant in [`defaults`], with its rationale. `proxy/config/fields.yaml` describes
 //! each field for operators. [`Config::load`] reads a file and reports all of its errors at once.
 //!
 //! This crate is internal. Other programs use its stable items through `proxy::config`.
