@@ -1,4 +1,4 @@
-//! `docs/reference/parity.md` and `docs/reference/testing.md` cite a test for each guarantee that they list. These
+//! `parity.md` and `CONTRIBUTING.md` cite a test for each guarantee that they list. These
 //! tests check that the cited tests exist, and also those that `.ci/test/invariant-tests` names.
 
 use std::collections::BTreeSet;
@@ -29,13 +29,13 @@ fn between(text: &str, mark: char) -> impl Iterator<Item = &str> {
 
 #[test]
 fn tests_cited_in_testing_doc_exist() {
-    let document = read("docs/reference/testing.md");
+    let document = read("CONTRIBUTING.md");
     let (_, table) = document.split_once("| promise | shown by |").unwrap();
     let (table, _) = table.split_once("\n\n").unwrap();
     let named: BTreeSet<_> = between(table, '`').map(str::to_owned).collect();
     let functions = functions();
     let missing: Vec<_> = named.difference(&functions).collect();
-    assert!(!named.is_empty() && missing.is_empty(), "docs/reference/testing.md cites unknown tests: {missing:?}");
+    assert!(!named.is_empty() && missing.is_empty(), "CONTRIBUTING.md cites unknown tests: {missing:?}");
 }
 
 /// A name that matches no test would silently leave the merge gate.
@@ -51,7 +51,7 @@ fn tests_of_the_merge_gate_exist() {
 
 #[test]
 fn tests_cited_in_parity_doc_exist() {
-    let document = read("docs/reference/parity.md");
+    let document = read("controller/plan/tests/vectors/parity.md");
     let (functions, vectors) = (functions(), vectors());
     let (mut errors, mut rows) = (Vec::new(), 0);
     for (number, line) in document.lines().enumerate().map(|(number, line)| (number + 1, line)) {
@@ -78,6 +78,6 @@ fn tests_cited_in_parity_doc_exist() {
             }
         }
     }
-    assert!(rows > 0, "docs/reference/parity.md has no table with a column of tests");
-    assert!(errors.is_empty(), "docs/reference/parity.md:\n{}", errors.join("\n"));
+    assert!(rows > 0, "parity.md has no table with a column of tests");
+    assert!(errors.is_empty(), "parity.md:\n{}", errors.join("\n"));
 }

@@ -2,7 +2,8 @@
 //!
 //! A bridge is a bare pod with the lifecycle starting → active → draining → stopping → ended → deleted. Its drain state
 //! is stored in pod annotations, which are written *before* a command is sent to the bridge, so that a new leader can
-//! resume where the previous one stopped. No other state is kept between reconciles.
+//! resume where the previous one stopped. No other state is kept between reconciles. The pods are bare because no
+//! built-in workload can select the emptiest pod, wait for its last conference, and cancel the removal.
 //!
 //! Invariants, checked by `simulation`:
 //! 1. A bridge that has or may have participants is deleted only after it was given [`Rules::drain_deadline`] to drain

@@ -1,7 +1,7 @@
 //! Decides the desired number of instances in a group, from load, schedules and operator overrides. Performs no I/O.
 //!
 //! Load-based scaling follows jitsi-autoscaler. The differences and their reasons are listed in the module of
-//! [`decide`] and in `docs/reference/parity.md`.
+//! [`decide`] and in `controller/plan/tests/vectors/parity.md`.
 //!
 //! - [`Measure`]: the load that one report shows.
 //! - [`samples`](Samples): recent load measurements, kept in the leader's memory.

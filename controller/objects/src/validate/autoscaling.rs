@@ -9,7 +9,7 @@ use crate::checks::{
 };
 
 const PATH: &str = "spec.autoscaling";
-/// Default capacity of a shard, from the measurements of Prosody in `docs/reference/scaling-rules.md`.
+/// Default capacity of a shard, from the measurements of Prosody in `controller/plan/README.md`.
 const DEFAULT_CAPACITY: Load = Load { people: 1000, conferences: 500 };
 
 pub(super) fn autoscaling(spec: &AutoscalingSpec, problems: &mut Problems) -> Autoscaling {

@@ -1,4 +1,4 @@
-//! Compares scaling rules in a cluster without limits. `docs/reference/scaling-rules.md` has the method and results.
+//! Compares scaling rules in a cluster without limits. `controller/plan/README.md` has the method and results.
 
 use std::{collections::VecDeque, time::Duration};
 
