@@ -162,7 +162,7 @@ test-turn: test-tools ## Test TURN on port 443 with coturn, Chromium and Firefox
 test-release: release-test-tools test-build ## Run the release workflow locally without publishing anything
 	@$(RUN_STAGES) release
 
-test-jitsi: build-tools ## Test moves with a real Jitsi and its plugins (needs root, JITSI=… and JITSI_CONTRIB=…, see docs/reference/testing.md)
+test-jitsi: build-tools ## Test moves with a real Jitsi and its plugins (needs root, JITSI=… and JITSI_CONTRIB=…, see CONTRIBUTING.md)
 	@deploy/shard/tests/jitsi/run check
 	@.ci/need $(JITSI_PACKAGES)
 	@grep -qs '"version": "$(PLAYWRIGHT_VERSION)"' target/playwright/node_modules/playwright-core/package.json || \

@@ -1,5 +1,5 @@
 //! The components of a deployment. Each has a module that implements [`Definition`]; `validate` and `build` loop over
-//! [`ALL`]. `docs/architecture.md` describes how to add one.
+//! [`ALL`]. `CONTRIBUTING.md` describes how to add one.
 
 pub(crate) mod definition;
 mod etherpad;

@@ -15,6 +15,10 @@
 //! at 50s  flood 3000 rooms
 //! until 60s
 //! ```
+//!
+//! An action that ends in `for TIME` is reverted after that time. Otherwise, `restart` reverts `kill`, `resume` reverts
+//! `pause`, `heal` reverts `partition`, and a delay of `0ms` reverts `slow`. Either side of a partition may include
+//! `clients`. Without `until`, the run ends 6 s after the last step.
 
 mod builtin;
 mod parse;

@@ -1,5 +1,5 @@
 //! Measures how a crowd returns on another Debian shard, and what other meetings notice of it. It asserts no figure.
-//! docs/reference/benchmarks.md lists its requirements and variables.
+//! loadtest/README.md lists its requirements and variables.
 
 mod client;
 mod site;

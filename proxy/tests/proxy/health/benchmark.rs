@@ -1,4 +1,4 @@
-//! The CPU time that one replica spends on checking many shards over TLS. `docs/reference/benchmarks.md` has the method.
+//! The CPU time that one replica spends on checking many shards over TLS. `loadtest/README.md` has the method.
 
 use std::{env, fs, time::Duration};
 

@@ -1,4 +1,4 @@
-//! The cost of the status with many participants. `docs/reference/benchmarks.md` has the method.
+//! The cost of the status with many participants. `loadtest/README.md` has the method.
 
 use std::{
     env,
