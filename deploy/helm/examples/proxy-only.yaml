@@ -1,5 +1,5 @@
 # Proxies in front of shards that another chart manages. Add --set proxy.config.jitsi.domain=DOMAIN.
-# See "Proxies without the controller" in docs/reference/controller.md.
+# See "On Kubernetes" in docs/replace-haproxy.md.
 controller: {enabled: false}
 proxy:
   enabled: true

@@ -20,7 +20,7 @@ export at `/metrics`. A metric with labels appears in a scrape only once it has 
 series with the suffixes `_bucket`, `_sum` and `_count`.
 
 A *pin* assigns a room to a shard, and a *tunnel* is an upgraded (WebSocket) connection. The
-[glossary](../concepts.md#glossary) explains the other terms.";
+[glossary](../concepts.md#terms) explains the other terms.";
 
 /// A subsection of the page: its heading, its introduction, and the name prefixes of its metrics. A metric belongs to
 /// the group with the longest matching prefix.
