@@ -2,6 +2,9 @@
 //! through pingora's `HttpProxy` in [`general`].
 //!
 //! The connection handler has already routed the request. A [`RequestContext`] holds the routing decision.
+//!
+//! The two paths differ in three details. Only pingora sets a response's `Date` header, discards the trailers of an
+//! HTTP/1.1 response, and percent-encodes angle brackets and some quotation marks in the request target.
 
 mod context;
 pub mod direct;

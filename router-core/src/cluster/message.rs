@@ -35,7 +35,7 @@ pub(super) const CALLS_VERSION: u16 = 6;
 /// the latest time that can be encoded.
 pub(super) const IN_CALL: Timestamp = Timestamp((1 << 48) - 1);
 
-/// A message between replicas. `docs/reference/cluster.md` describes the protocol.
+/// A message between replicas. `router-core/src/cluster/README.md` describes the protocol.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Message {
     /// A datagram of the membership protocol.

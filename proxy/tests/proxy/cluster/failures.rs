@@ -1,4 +1,4 @@
-//! Scenarios from the failure table in `docs/reference/cluster.md` that no other test file covers.
+//! Scenarios from the failure table in `router-core/src/cluster/README.md` that no other test file covers.
 
 use std::time::Duration;
 

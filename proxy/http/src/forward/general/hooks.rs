@@ -65,8 +65,9 @@ fn refuse(refusal: Refusal) -> Box<Error> {
 }
 
 /// Yields once, so that other ready tasks run first. A busy thread then runs the same stage of many requests in a row,
-/// which keeps that stage's code in the processor's caches. Tokio's `yield_now` is not used, because it would also wait
-/// until the runtime next polls the sockets.
+/// which keeps that stage's code in the processor's caches. That matters because even a small request executes about
+/// 200 KB of code. Tokio's `yield_now` is not used, because it would also wait until the runtime next polls the
+/// sockets.
 async fn end_stage() {
     let mut has_yielded = false;
 
