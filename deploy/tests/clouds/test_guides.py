@@ -1,4 +1,4 @@
-"""Checks that install-debian.md, machines.md and the cloud-init file fit together."""
+"""Checks that separate-proxy.md, machines.md and the cloud-init file fit together."""
 
 import re
 import textwrap
@@ -41,7 +41,7 @@ class Guides(Case):
         self.bridge = variables(self.files["/etc/bridge/environment"])
 
     def test_bridge_has_the_addresses_and_domains_of_the_debian_guide(self) -> None:
-        debian = page("install-debian").partition("## A separate proxy machine")[2]
+        debian = page("separate-proxy")
         domain = only(r"sudo roompin-proxy init (\S+)", debian)
         proxy = only(r"\| proxy \| (\S+)", debian)
         self.assertEqual(self.bridge["AUTOSCALER_URL"], f"http://{proxy}:3000")

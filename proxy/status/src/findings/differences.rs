@@ -56,7 +56,7 @@ pub(super) fn check(facts: &Facts<'_>, found: &mut Vec<Finding>) {
     let recorders = group(&|it| Some(if it.health()?.has_recorder? { "connected" } else { "missing" }.into()));
     if let Some(cause) = describe("a recorder", &recorders) {
         let cure = "Meetings on a shard without one cannot be recorded. Connect Jibri to every shard \
-                    (docs/install-debian.md#recorders), and check its log.";
+                    (docs/second-server.md#recorders), and check its log.";
         found.push(Warning.finding("recorders", cause, cure).after(CHANGE_DELAY));
     }
 

@@ -140,7 +140,7 @@ fn explain(subject: Subject, failure: Failure) -> (String, &'static str) {
             "were refused",
             "Check the shard's accounts, or its connection to LDAP and saslauthd. Prosody's log has the reason. If you \
              can log in there, somebody has mistyped or is guessing passwords. To copy accounts between shards, see \
-             docs/install-debian.md#accounts-and-settings.",
+             docs/second-server.md#accounts-and-settings.",
         ),
         Failure::ServerError if subject.step() == Step::Login => (
             "failed, because Prosody could not check them",

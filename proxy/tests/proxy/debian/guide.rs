@@ -1,5 +1,5 @@
-//! Follows docs/install-debian.md and docs/debian-options.md on Debian machines with systemd, by running the blocks
-//! marked with `<!-- guide: NAME -->`. Most tests need root and the package, so `make test-package` runs them.
+//! Follows docs/install-debian.md and the guides that continue it on Debian machines with systemd, by running the
+//! blocks marked with `<!-- guide: NAME -->`. Most tests need root and the package, so `make test-package` runs them.
 
 mod internet;
 mod text;

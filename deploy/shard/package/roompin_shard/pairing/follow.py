@@ -53,7 +53,7 @@ def follow(state: State, offer: Invitation, received: Entries, rejection: Reject
     if changes and (doubt := _doubt(state, offer, changes)):
         cure = (
             f"Old passwords and deleted accounts can work in some rooms meanwhile. If the first machine is right, "
-            f"{REPEAT}. Otherwise, see docs/install-debian.md#losing-a-machine."
+            f"{REPEAT}. Otherwise, see docs/second-server.md#losing-a-machine."
         )
         yield Finding(f"it does not follow the first machine, {doubt}: {_names(changes)}", cure)
         return

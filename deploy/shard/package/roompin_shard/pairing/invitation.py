@@ -151,7 +151,7 @@ def sender_notes(shard: Shard, offer: Invitation) -> Iterator[str]:
     if "allowed-peer-ip" in turn.coturn_settings(shard):
         yield f"{shard.etc}/turnserver.conf: make sure that allowed-peer-ip covers the bridges of both machines."
     if (shard.etc / "jitsi/jibri/jibri.conf").exists():
-        yield "Jibri must connect to both shards: docs/install-debian.md#recorders."
+        yield "Jibri must connect to both shards: docs/second-server.md#recorders."
 
 
 def _authority(url: str) -> str:

@@ -36,7 +36,7 @@ _WITHOUT_KEY = Finding("it lacks the key with which to follow the first machine"
 _UNREACHABLE = Finding(
     "it gets nothing from the first machine, so its accounts may be outdated",
     "Check that machine, its firewall and its service roompin-follow. If it is lost for good, see "
-    "docs/install-debian.md#losing-a-machine.",
+    "docs/second-server.md#losing-a-machine.",
 )
 
 

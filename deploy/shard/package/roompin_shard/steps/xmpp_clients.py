@@ -30,7 +30,7 @@ def plan(shard: Shard) -> None:
     if remote := sorted(clients.difference(network.interface_addresses(), network.LOOPBACK_HOSTS)):
         shard.notes.append(
             f"Recorders, bridges or gateways at {', '.join(remote)} use this Prosody. Before you change DNS, make sure "
-            f"that they name each shard's address instead of {shard.domain}: docs/install-debian.md#recorders. "
+            f"that they name each shard's address instead of {shard.domain}: docs/second-server.md#recorders. "
             f"A bridge also needs the same password on all shards: docs/machines.md#prepare-the-shards."
         )
 

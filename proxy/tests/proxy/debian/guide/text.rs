@@ -6,6 +6,8 @@ use crate::support::DOMAIN;
 
 const GUIDE: &str = concat!(
     include_str!("../../../../../docs/install-debian.md"),
+    include_str!("../../../../../docs/second-server.md"),
+    include_str!("../../../../../docs/separate-proxy.md"),
     include_str!("../../../../../docs/debian-options.md")
 );
 
@@ -26,8 +28,10 @@ pub(super) fn sections(name: &str) -> Map<String, Value> {
 #[test]
 fn every_block_is_marked_and_used() {
     let markers = GUIDE.split("<!-- guide: ").skip(1).map(|rest| rest.split_once(" -->").unwrap().0);
-    let outputs = GUIDE.matches("```text").count();
-    assert_eq!((markers.clone().count() + outputs) * 2, GUIDE.matches("```").count());
+    // Outputs and diagrams cannot be run, and the tests build their own packages.
+    let exempt = ["```text", "```mermaid", "```sh\nmake package-proxy"];
+    let unmarked: usize = exempt.into_iter().map(|start| GUIDE.matches(start).count()).sum();
+    assert_eq!((markers.clone().count() + unmarked) * 2, GUIDE.matches("```").count());
 
     let tests = concat!(include_str!("../guide.rs"), include_str!("two_machines.rs"));
     for name in markers {
