@@ -3,8 +3,8 @@
 //! A client's first STUN binding request identifies its bridge, because each bridge's ICE username fragments (ufrags)
 //! start with its name and `+`. The request creates a *flow*. Each flow has its own source port towards the bridge,
 //! because a bridge distinguishes clients only by address and port. A flow is *pending* ("asking" in the API) until the
-//! client responds to a connectivity check from the bridge, and *open* afterwards. `docs/media.md` describes the
-//! states.
+//! client responds to a connectivity check from the bridge, and *open* afterwards. `proxy/media/README.md` describes
+//! the states.
 
 mod allocator;
 mod bridge;

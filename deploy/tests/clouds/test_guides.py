@@ -72,7 +72,7 @@ class Guides(Case):
         self.assertEqual([self.bridge[name] for name in names], ["true", "bridges-a", "fsn1"])
 
     def test_buffers_are_those_that_the_manual_requires(self) -> None:
-        required = only(r"(?s)## UDP buffers\n.*?```\n(.*?)```", page("media"))
+        required = only(r"(?s)## UDP buffers\n.*?```text\n(.*?)```", page("media"))
         self.assertEqual(self.files["/etc/sysctl.d/20-jvb.conf"], required)
 
     def test_minimum_tag_is_stated_and_met(self) -> None:

@@ -1,6 +1,6 @@
 //! The feed of the shard module, so that a benchmark includes the cost of following it.
 //!
-//! `docs/reference/shard-module.md` specifies the protocol. The feed reports one changed meeting in each response, and
+//! `deploy/shard/README.md` specifies the protocol. The feed reports one changed meeting in each response, and
 //! makes no lookups.
 
 use std::time::Duration;

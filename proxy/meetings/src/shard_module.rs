@@ -4,7 +4,7 @@
 //! Each shard's module publishes a feed of records, which hold the rules of its meetings. Every replica polls the feed
 //! of every shard, and keeps the latest record of each meeting. Before a participant enters an empty or protected room,
 //! the module requests that record from all replicas (a lookup). Client requests and the mesh are not involved.
-//! `docs/reference/shard-module.md` specifies the protocol.
+//! `deploy/shard/README.md` specifies the protocol.
 
 mod attendance;
 mod calls;
