@@ -2,7 +2,7 @@
 //!
 //! `inspector` visits a shard as a browser would. `assessment` combines the inspector's observations with the report of
 //! the shard module (Roompin's Prosody module), and derives the result without I/O. `docs/reference/meeting-check.md`
-//! specifies the checks and their consequences.
+//! describes the consequences, and this crate's `README.md` the method of each check.
 
 mod application;
 mod assessment;

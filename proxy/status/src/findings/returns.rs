@@ -36,9 +36,14 @@ impl<'a> Sessions<'a> {
 /// The next process takes it over, so the field names are fixed.
 #[derive(Clone, Copy, Debug, Default, Deserialize, Serialize)]
 pub(super) struct Returns {
+    /// Browsers that are in the same room with a new session, on a shard that has a working bridge.
     pub(super) entered: usize,
+    /// Participants whose old session still exists, as after an outage of nginx.
     pub(super) kept: usize,
+    /// Participants whom no shard lists. This includes those who left just before the failure.
     pub(super) missing: usize,
+    /// Participants who cannot be followed: a working shard lists no sessions, an upgrade has ended the count, or the
+    /// old session has ended soon after the recovery.
     pub(super) unknown: usize,
 }
 
