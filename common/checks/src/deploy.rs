@@ -82,9 +82,10 @@ fn every_alert_links_to_its_runbook() {
 fn kubernetes_guide_changes_its_jitsi_only_with_helm() {
     let guide = read("docs/install-kubernetes.md");
     let (steps, _) = guide.split_once("\n## Uninstall").unwrap();
-    let example = read("deploy/helm/examples/two-shards.yaml");
+    let others = ["docs/kubernetes-options.md", "docs/logins.md", "deploy/helm/examples/two-shards.yaml"];
+    let others = others.map(read).concat();
 
-    for line in steps.lines().chain(example.lines()).filter(|line| line.contains("kubectl")) {
+    for line in steps.lines().chain(others.lines()).filter(|line| line.contains("kubectl")) {
         assert!([" scale ", " patch ", " edit "].iter().all(|verb| !line.contains(verb)), "{line}");
     }
 }

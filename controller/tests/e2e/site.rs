@@ -45,7 +45,8 @@ pub(crate) fn repository() -> &'static Path {
 
 /// The commands after `<!-- cluster: NAME -->` in the installation guide.
 pub(crate) fn quick_start(name: &str) -> String {
-    let page = fs::read_to_string(repository().join("docs/install-kubernetes.md")).unwrap();
+    let read = |path: &str| fs::read_to_string(repository().join(path)).unwrap();
+    let page = read("docs/install-kubernetes.md") + &read("docs/kubernetes-options.md");
     let (_, rest) = page.split_once(&format!("<!-- cluster: {name} -->\n```sh\n")).expect(name);
     rest.split_once("\n```").unwrap().0.to_owned()
 }

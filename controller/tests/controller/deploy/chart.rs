@@ -241,7 +241,7 @@ fn chart_and_examples_name_the_default_release_of_jitsi() {
     }
 
     let examples = ["deploy/helm/examples/two-shards.yaml", "deploy/kustomize/overlays/sample/jitsi.yaml"];
-    for file in examples.into_iter().chain(["docs/install-kubernetes.md"]) {
+    for file in examples.into_iter().chain(["docs/kubernetes-options.md"]) {
         assert!(read(file).contains(&format!("tag: {default}")), "{file}");
     }
 }

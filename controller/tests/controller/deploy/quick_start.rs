@@ -14,7 +14,7 @@ use super::render::{documents, kustomize};
 
 /// Returns the code block after `<!-- cluster: NAME -->` in the documentation.
 fn block(name: &str) -> String {
-    let page = read("docs/install-kubernetes.md");
+    let page = read("docs/install-kubernetes.md") + &read("docs/kubernetes-options.md");
     let marker = format!("<!-- cluster: {name} -->\n```sh\n");
     let (_, rest) = page.split_once(&marker).unwrap_or_else(|| panic!("no block {name}"));
     rest.split_once("\n```").unwrap().0.to_owned()
