@@ -2915,8 +2915,8 @@ spec:
                     description: |-
                       Specifies when Jicofo moves participants from a draining bridge to other bridges: `never`, `atDeadline` (when
                       `gracefulShutdownTimeout` expires) or `atOnce` (when the drain starts). Moving a participant briefly interrupts
-                      their audio and video. A scale-down of autoscaled bridges treats `never` as `atDeadline`. The setting does not
-                      apply to a pod that you delete. Defaults to `never`.
+                      their audio and video. A scale-down of autoscaled bridges treats `never` as `atDeadline`. The setting also
+                      applies to a pod that you delete. Defaults to `never`.
                     enum:
                     - never
                     - atDeadline
@@ -10462,8 +10462,8 @@ spec:
                     description: |-
                       Specifies when Jicofo moves participants from a draining bridge to other bridges: `never`, `atDeadline` (when
                       `gracefulShutdownTimeout` expires) or `atOnce` (when the drain starts). Moving a participant briefly interrupts
-                      their audio and video. A scale-down of autoscaled bridges treats `never` as `atDeadline`. The setting does not
-                      apply to a pod that you delete. Defaults to `never`.
+                      their audio and video. A scale-down of autoscaled bridges treats `never` as `atDeadline`. The setting also
+                      applies to a pod that you delete. Defaults to `never`.
                     enum:
                     - never
                     - atDeadline

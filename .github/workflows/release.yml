@@ -1,5 +1,5 @@
-# Publishes a tag such as v0.2.0 as a signed release: an APT repository, archives, the image, the Helm chart, install.yaml and
-# software bills of materials. `make test-release` runs this workflow locally.
+# Publishes a tag such as v0.2.0 as a signed release: an APT repository, archives, the image, the Helm chart, install.yaml,
+# software bills of materials and the manual's site. `make test-release` runs this workflow locally.
 name: release
 on:
   push:

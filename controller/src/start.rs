@@ -4,7 +4,7 @@ mod repeats;
 
 use std::{fmt::Display, process::ExitCode};
 
-use anyhow::Context;
+use anyhow::anyhow;
 use controller_kubernetes::rest::Settings;
 use controller_machines as machines;
 use controller_machines::{Groups, metrics::MachineMetrics};
@@ -142,7 +142,9 @@ fn defaults(run: &Run) -> Result<Defaults, String> {
 }
 
 async fn serve(run: Run, guard: Guard, defaults: Defaults) -> anyhow::Result<()> {
-    let config = Config::infer().await.context("found neither a kubeconfig nor a service account")?;
+    // The error's own text already contains its sources.
+    let config =
+        Config::infer().await.map_err(|error| anyhow!("found neither a kubeconfig nor a service account: {error}"))?;
     let home = config.default_namespace.clone();
     let given_namespace = run.namespace.or(run.old_namespace);
 

@@ -3,6 +3,7 @@
 
 mod cited_tests;
 mod deploy;
+mod fields;
 mod layers;
 mod pages;
 mod releases;

@@ -5,7 +5,7 @@ use std::{
     path::{Path, PathBuf},
 };
 
-use testkit::repository::{file, find, read};
+use testkit::repository::{file, find, read, released};
 
 use crate::yaml;
 
@@ -70,6 +70,39 @@ fn documentation_links_resolve() {
     assert_eq!(broken(&here, bad), ["docs/nothing.md: no such file", "README.md#nothing: no such heading"]);
 }
 
+#[test]
+fn sidebar_lists_every_page() {
+    let sidebar = read("docs/SUMMARY.md");
+    let pages = find("docs", "md").into_iter().map(|path| path.strip_prefix(file("docs")).unwrap().to_owned());
+
+    // The runbooks only redirect the URLs of earlier releases.
+    for page in pages.filter(|page| !page.starts_with("runbooks") && !page.ends_with("SUMMARY.md")) {
+        assert!(sidebar.contains(&format!("]({})", page.display())), "docs/SUMMARY.md lacks {}", page.display());
+    }
+}
+
+/// The programs, the alerts and the resources' descriptions print references such as `docs/alerts.md#key-metrics`.
+#[test]
+fn references_that_this_and_earlier_releases_print_resolve() {
+    let is_test = |path: &PathBuf| {
+        ["common/released", "common/checks", "common/src/manual.rs"].iter().any(|it| path.starts_with(file(it)))
+    };
+    let sources = ["rs", "py", "lua", "yaml", "json", "html"].into_iter().flat_map(|extension| find("", extension));
+    let is_boundary = |c: char| !c.is_ascii_alphanumeric() && !"/._-#".contains(c);
+
+    let mut references = BTreeSet::new();
+    for path in sources.filter(|path| !is_test(path)).chain(released("links.txt")) {
+        let text = read(path).replace("/blob/HEAD/", " ");
+        let words = text.split(is_boundary).map(|word| word.trim_end_matches(['.', '#']));
+        references.extend(
+            words.filter(|word| word.starts_with("docs/") && word.contains(".md")).map(|word| format!("[]({word})")),
+        );
+    }
+
+    assert!(references.len() > 100, "{references:?}");
+    assert_eq!(broken(&file("README.md"), &String::from_iter(references)), [""; 0]);
+}
+
 /// Without the option, `sed` replaces a link with a copy, and later changes to the original have no effect.
 #[test]
 fn commands_that_edit_a_file_keep_links() {
@@ -103,14 +136,14 @@ fn check(min_spans: usize, exists: impl Fn(&str) -> Option<bool>) {
 fn field(span: &str) -> Option<&str> {
     let name = span.split(':').next().unwrap_or_default();
     let plain = |c: char| c.is_ascii_alphanumeric() || matches!(c, '.' | '_' | '[' | ']');
-    (name.contains('.') && name.chars().all(plain)).then_some(name)
+    let is_file = [".cfg", ".conf", ".rs", ".txt", ".yaml"].iter().any(|end| name.ends_with(end));
+    (name.contains('.') && name.chars().all(plain) && !is_file).then_some(name)
 }
 
 #[test]
 fn configuration_fields_exist() {
     // Take the fields from the configuration reference, which another test compares with the parser.
-    let page = read("docs/reference/configuration.md")
-        + &String::from_iter(find("docs/reference/configuration", "md").iter().map(read));
+    let page = read("docs/reference/fields.md");
     let fields: BTreeSet<_> =
         page.lines().filter_map(|line| Some(line.strip_prefix("| `")?.split_once('`')?.0)).collect();
     let sections: BTreeSet<_> = fields.iter().filter_map(|field| field.split(['.', '[']).next()).collect();
@@ -118,7 +151,7 @@ fn configuration_fields_exist() {
     // too.
     let chart = yaml("deploy/helm/roompin/values.yaml");
     check(100, |span| {
-        let name = field(span).filter(|name| ![".rs", ".txt", ".yaml"].iter().any(|end| name.ends_with(end)))?;
+        let name = field(span)?;
         let value = || chart.pointer(&format!("/{}", name.replace('.', "/"))).is_some();
         let ours = sections.contains(name.split('.').next()?);
         ours.then(|| fields.contains(name.replace("[0]", "[]").as_str()) || value())

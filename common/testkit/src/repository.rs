@@ -63,3 +63,25 @@ pub fn released(name: &str) -> Vec<PathBuf> {
     paths.sort_by_key(|path| read(path.with_file_name("written.txt")));
     paths
 }
+
+/// Returns the code blocks of the manual that follow `<!-- example: KIND -->`, each with the path of its page.
+pub fn examples(kind: &str) -> Vec<(String, PathBuf)> {
+    let mut found = Vec::new();
+    for page in find("docs", "md") {
+        for rest in read(&page).split(&format!("<!-- example: {kind} -->\n```yaml\n")).skip(1) {
+            found.push((rest.split_once("```").unwrap().0.to_owned(), page.clone()));
+        }
+    }
+
+    assert!(!found.is_empty(), "the manual has no example of the kind {kind}");
+    found
+}
+
+/// Returns an example configuration with all commented-out fields enabled.
+pub fn uncommented(example: &str) -> String {
+    let uncomment = |line: &str| match line.strip_prefix('#') {
+        Some(rest) if rest.starts_with("  ") || rest.starts_with(|c: char| c.is_alphabetic()) => rest.to_owned(),
+        _ => line.to_owned(),
+    };
+    example.lines().map(|line| uncomment(line) + "\n").collect()
+}

@@ -108,7 +108,7 @@ def expect_refusal(origin, tag, state, *messages):
 
 def check_files(release: Path, debian_version: str) -> None:
     expected = {f"roompin-{VERSION}.tgz", "install.yaml", f"roompin-shard_{debian_version}_all.deb"}
-    expected |= {"InRelease", "Packages", "roompin.sources"}
+    expected |= {"InRelease", "Packages", "roompin.sources", f"roompin-manual-{VERSION}.tar.gz"}
     for platform, machine in PLATFORMS.items():
         suffix = f"{VERSION}-{machine}"
         expected |= {f"{name}_{debian_version}_{platform.removeprefix('linux/')}.deb" for name in ("roompin", "roompin-machines")}
@@ -130,6 +130,7 @@ def check_manual(root):
     for page in (ROOT / "docs").rglob("*.md"):
         assert (manual / page.relative_to(ROOT / "docs")).is_file(), f"{page} is not packaged"
     assert (manual / "README.md").read_text().startswith("# Roompin\n"), "the index has replaced the README"
+    assert json.loads((manual / "roompin.schema.json").read_text())["properties"]["shards"]
     for name in ("alerts.yaml", "dashboards/roompin-proxy.json", "dashboards/roompin-controller.json"):
         assert "roompin_" in (manual / name).read_text(), name
 
@@ -219,6 +220,8 @@ def main():
         check_registry(release, state)
         check_manifests(release)
         check_repository(release, state)
+        page = run("git", "show", "gh-pages:replace-haproxy.html", cwd=origin)
+        assert f"github.com/{REPOSITORY}/blob/{tag}/deploy/" in page, "the site does not link to the release's sources"
     print("The dry run of the release passed.")
 
 

@@ -175,7 +175,7 @@ class Job:
                 self.env["GIT_TEST_ASSUME_DIFFERENT_OWNER"] = "1"
         # These links replace the tools that the Makefile would download. Helm's Python package exists only for x86_64.
         (self.workspace / "target").mkdir()
-        for tool in ["cargo-cyclonedx"] + ["helm-cli"] * (self.machine == "x86_64"):
+        for tool in ["cargo-cyclonedx", "mdbook", "mermaid"] + ["helm-cli"] * (self.machine == "x86_64"):
             (self.workspace / "target" / tool).symlink_to((ROOT / "target" / tool).resolve(strict=True))
 
     def upload_artifact(self, name, path, if_no_files_found="warn"):

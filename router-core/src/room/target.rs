@@ -2,8 +2,8 @@
 //!
 //! The URL layout is that of jitsi-meet. Every conference request has `room=` in its query, and the tenant in the path
 //! segment before the endpoint. A page load names the room only in its path. Pages are distinguished from files as in a
-//! shard's nginx configuration (`meet.conf` of docker-jitsi-meet, and Debian's). `docs/reference/configuration.md`
-//! lists the rules.
+//! shard's nginx configuration (`meet.conf` of docker-jitsi-meet, and Debian's). The rules are in
+//! `docs/reference/configuration/rooms.md`.
 
 use std::borrow::Cow;
 

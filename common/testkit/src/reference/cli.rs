@@ -43,12 +43,15 @@ fn own_part(paragraph: &str, inherited: &[&str]) -> Option<String> {
         let repeated = inherited.iter().any(|text| text.split("\n\n").any(|other| other == paragraph));
         return (!repeated).then(|| paragraph.to_owned());
     };
-    // The same option can be wrapped differently in each command.
-    let unwrapped = |text: &str| text.split_whitespace().collect::<Vec<_>>().join(" ");
+    // The same option can be wrapped differently in each command, and only the long help ends its sentences.
+    let letters = |text: &str| text.replace(|c: char| !c.is_alphanumeric(), "");
+    let is_inherited = |option: &String| {
+        inherited.iter().any(|text| option.starts_with("  -h, --help") || letters(text).contains(&letters(option)))
+    };
+
     let lines: Vec<_> = options.lines().collect();
     let options = lines.chunk_by(|_, next| !starts_option(next)).map(|lines| lines.join("\n"));
-    let own: Vec<_> =
-        options.filter(|option| !inherited.iter().any(|text| unwrapped(text).contains(&unwrapped(option)))).collect();
+    let own: Vec<_> = options.filter(|option| !is_inherited(option)).collect();
     (!own.is_empty()).then(|| format!("Options:\n{}", own.join("\n")))
 }
 
@@ -73,6 +76,8 @@ pub fn check(program: &str, binary: &str, other_variables: &[(&str, &str)]) {
     for (command, text) in &commands {
         let ancestors = commands.iter().filter(|(other, _)| command.starts_with(&format!("{other} ")));
         let inherited: Vec<_> = ancestors.map(|(_, text)| text.as_str()).collect();
+        // The long help has empty lines within its list of options.
+        let text = text.replace("\n\n  -", "\n  -").replace("\n\n      ", "\n      ");
         let own: Vec<_> = text.split("\n\n").filter_map(|paragraph| own_part(paragraph, &inherited)).collect();
         if command != program {
             section += &format!("### {command}\n\n");

@@ -64,8 +64,8 @@ pub struct BridgeSpec {
 
     /// Specifies when Jicofo moves participants from a draining bridge to other bridges: `never`, `atDeadline` (when
     /// `gracefulShutdownTimeout` expires) or `atOnce` (when the drain starts). Moving a participant briefly interrupts
-    /// their audio and video. A scale-down of autoscaled bridges treats `never` as `atDeadline`. The setting does not
-    /// apply to a pod that you delete. Defaults to `never`.
+    /// their audio and video. A scale-down of autoscaled bridges treats `never` as `atDeadline`. The setting also
+    /// applies to a pod that you delete. Defaults to `never`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(schema_with = "schema::optional_enum::<MoveEndpoints>")]
     pub move_endpoints: Option<MoveEndpoints>,

@@ -43,7 +43,7 @@ pub fn evacuation_since(
         progress: Progress::Waiting(format!("{remaining} to move to other shards")),
         notes: vec![Note::warning(
             "Evacuating",
-            "The drain deadline has passed, so the remaining rooms move to other shards. Their recordings end. \
+            "The drain deadline has passed, so the remaining rooms move to other shards. Their recordings are interrupted. \
              Without the shard module, they also lose their passwords, lobbies and moderator roles.",
         )],
         ..*overdue

@@ -4,8 +4,8 @@
 # The rules group replicas by the label `job`, so each installation needs its own job.
 #
 # `critical` means that people cannot meet, or that something is about to be lost. Such an alert repeats a finding of the
-# proxies or a condition of the controller, unless only Prometheus can see the fault. It waits for two minutes, so that
-# restarts page nobody. Alerts with the severity `warning` can wait until working hours.
+# proxies or a condition of the controller, unless only Prometheus can see the fault. If a restart can cause the fault,
+# the alert waits for at least two minutes. `warning` means that people can still meet, but something needs attention.
 #
 # After a change, run deploy/prometheus/rule.py to regenerate prometheus-rule.yaml, and test the rules with
 # `promtool test rules deploy/prometheus/tests/*.yaml`.

@@ -34,7 +34,7 @@ pub enum Reason {
     ExpiredToken,
     #[error("the site has passwords and no guests")]
     Password,
-    #[error("the client is a recorder, whose recording ends")]
+    #[error("the client is a recorder, whose recording is interrupted")]
     Recorder,
     #[error("the client is a mobile app, whose reload would weaken a protection")]
     UnsafeReload,

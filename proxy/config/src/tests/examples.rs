@@ -1,26 +1,21 @@
-//! Checks that `deploy/examples` and `docs/reference/configuration.md` match the configuration reader.
+//! Checks that `fields.yaml` and all examples match the configuration reader.
 
 use std::{collections::BTreeSet, path::Path};
 
 use router_core::shard::Labels;
-use testkit::repository::{assert_matches_golden_file, read, released, root};
+use testkit::repository::{assert_matches_golden_file, examples, read, released, root, uncommented};
 
 use super::{
-    super::{Config, DnsRecord, DnsSource, Shards, defaults, load::read_source, report::Report},
+    super::{
+        Config, DnsRecord, DnsSource, Shards, defaults,
+        load::{check_without_files, read_source},
+        report::Report,
+    },
     fixture_dir,
 };
 
 fn full() -> String {
     std::fs::read_to_string(root().join("deploy/examples/full.yaml")).unwrap()
-}
-
-/// Returns an example with all commented-out fields enabled.
-fn uncommented(example: &str) -> String {
-    let uncomment = |line: &str| match line.strip_prefix('#') {
-        Some(rest) if rest.starts_with("  ") || rest.starts_with(|c: char| c.is_alphabetic()) => rest.to_owned(),
-        _ => line.to_owned(),
-    };
-    example.lines().map(|line| uncomment(line) + "\n").collect()
 }
 
 #[test]
@@ -38,6 +33,14 @@ fn every_example_passes_without_a_warning() {
         }
     }
     assert!(seen >= 3, "only {seen} examples found");
+}
+
+#[test]
+fn examples_in_the_manual_are_valid() {
+    for (example, page) in examples("proxy") {
+        let (errors, _) = check_without_files(&example);
+        assert_eq!(errors, [], "{}", page.display());
+    }
 }
 
 #[test]
@@ -77,13 +80,9 @@ fn known_fields() -> BTreeSet<String> {
 
 #[test]
 fn example_and_docs_list_exactly_the_known_fields() {
-    let sections = testkit::repository::find("docs/reference/configuration", "md");
-    let text = read("docs/reference/configuration.md") + &String::from_iter(sections.iter().map(read));
-    let documented: BTreeSet<String> = text
-        .lines()
-        .filter_map(|line| line.strip_prefix("| `")?.split_once('`'))
-        .map(|(name, _)| name.to_owned())
-        .collect();
+    let table = read("proxy/config/fields.yaml");
+    let paths = table.lines().filter_map(|line| line.strip_prefix("- path: "));
+    let documented: BTreeSet<String> = paths.map(str::to_owned).collect();
     let (known_fields, example) = (known_fields(), full());
     assert!(known_fields.len() > 60, "{known_fields:?}");
     for path in &known_fields {
@@ -91,9 +90,9 @@ fn example_and_docs_list_exactly_the_known_fields() {
         assert!(example.contains(&format!("{name}:")), "full.yaml does not mention {path}");
     }
     let missing: Vec<_> = known_fields.difference(&documented).collect();
-    assert!(missing.is_empty(), "not in docs/reference/configuration.md: {missing:?}");
+    assert!(missing.is_empty(), "not in fields.yaml: {missing:?}");
     let stale: Vec<_> = documented.difference(&known_fields).collect();
-    assert!(stale.is_empty(), "in docs/reference/configuration.md, but unknown to the reader: {stale:?}");
+    assert!(stale.is_empty(), "in fields.yaml, but unknown to the reader: {stale:?}");
 }
 
 #[test]

@@ -20,8 +20,8 @@ const MAX_PROBE_BYTES: u64 = 2048;
 /// Options that `ctl` and `reload` share.
 #[derive(Args, Debug, Default)]
 pub(crate) struct Connection {
-    /// Address of the admin port. Defaults to the address in --config, ROOMPIN_ADMIN or the default configuration file,
-    /// or else to 127.0.0.1:9090. If a proxy has that port, `ctl` prefers it to the default configuration file.
+    /// Address of the admin port. Without this option, `ctl` uses the first of: the file in --config, ROOMPIN_ADMIN, a
+    /// proxy on 127.0.0.1:9090, and the default configuration file. `reload` prefers that file to port 9090.
     #[arg(short, long, value_name = "HOST:PORT", global = true)]
     address: Option<String>,
     /// File with the token required for changes (admin.token_file). Alternatively, set ROOMPIN_TOKEN to the token.
