@@ -163,7 +163,7 @@ fn server_without_a_port_merges_each_outer_port_with_its_inner_frontend() {
     let Imported { yaml, notes, .. } = imported(text, None, certificates().path());
     let yaml = yaml.unwrap();
 
-    assert!(yaml.contains(r#"listen: ["0.0.0.0:443", "0.0.0.0:80"]"#) && yaml.contains(LISTEN), "{yaml}");
+    assert!(yaml.contains("listen:\n  - \"0.0.0.0:443\"\n  - \"0.0.0.0:80\"") && yaml.contains(LISTEN), "{yaml}");
     assert!(!yaml.contains("127.4.4.3") && !yaml.contains("accept_proxy"), "{yaml}");
     assert!(notes.iter().all(|note| !note.verdict.needs_decision()), "{notes:#?}");
 }

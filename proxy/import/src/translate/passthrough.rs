@@ -341,17 +341,16 @@ fn bind_for_port<'a>(input: &Input<'a>, server: &Line, client_port: u16) -> Opti
     let target = path(server.word(2));
     let socket =
         address::socket(server.word(2)).or_else(|| address::socket(&format!("{}:{client_port}", server.word(2))));
-    let accepts = |bound: &str| match (address::socket(bound), socket) {
-        (Some(bound), Some(socket)) => bound == socket || socket.ip().is_loopback() && address::covers(bound, socket),
-        (None, _) => path(bound) == target,
-        (Some(_), None) => false,
+    let is_exact = |bound: &str| address::socket(bound).map_or_else(|| path(bound) == target, |it| Some(it) == socket);
+    let is_wildcard = |bound: &str| {
+        let pair = address::socket(bound).zip(socket);
+        pair.is_some_and(|(bound, socket)| socket.ip().is_loopback() && address::covers(bound, socket))
     };
 
-    input
-        .binds
-        .iter()
-        .find(|(_, line)| line.word(1).split(',').any(accepts))
-        .map(|&(section, line)| LocalBind { section, line })
+    // Like the kernel, prefer the exact address to a wildcard.
+    let find =
+        |accepts: &dyn Fn(&str) -> bool| input.binds.iter().find(|(_, line)| line.word(1).split(',').any(accepts));
+    find(&is_exact).or_else(|| find(&is_wildcard)).map(|&(section, line)| LocalBind { section, line })
 }
 
 /// Returns the address of a `server` line as a YAML value.

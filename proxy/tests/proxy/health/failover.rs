@@ -30,8 +30,8 @@ async fn session_keeps_its_own_room_unless_the_fault_has_ended_its_call() {
         session.bind().await.unwrap();
 
         shards.0.set_fault(fault);
-        // A call that keeps its room on the faulty shard keeps further participants out, which is critical.
-        until_status(&proxy, if expected == "a" { 2 } else { 1 }, "a: ").await;
+        // While a call can continue on the faulty shard, further participants cannot join it, which is critical.
+        until_status(&proxy, if fault == "bridge-unhealthy" { 1 } else { 2 }, "a: ").await;
         proxy.until_state("a", "down").await;
         session.send_iq("get", DOMAIN, "<ping xmlns='urn:xmpp:ping'/>").await.unwrap();
 
