@@ -46,7 +46,7 @@ tests:
           - exp_labels: {job: p, severity: warning}
             exp_annotations:
               summary: Split rooms of p have been reunited.
-              description: Rooms were briefly on two shards, and some participants had to rejoin. This is expected after a network partition.
+              description: Rooms were briefly on two shards, and some participants had to rejoin. This is expected after a network partition, or if replicas respond slowly.
               runbook: docs/alerts.md#roompinsplithealed
               runbook_url: https://github.com/roompin/roompin/blob/HEAD/docs/alerts.md#roompinsplithealed
     promql_expr_test:

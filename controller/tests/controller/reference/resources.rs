@@ -47,6 +47,7 @@ fn kubernetes_type(field: &str, schema: &Value) -> Option<&'static str> {
     Some(match field {
         _ if schema["type"] != "object" => return None,
         "affinity" => "Affinity",
+        "ca" => "ConfigMapKeySelector",
         "conditions" => "Condition",
         "controllerFrom" | "metricsFrom" => "NetworkPolicyPeer",
         "env" => "EnvVar",

@@ -32,7 +32,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: Split rooms of {{ $labels.job }} have been reunited.
-          description: Rooms were briefly on two shards, and some participants had to rejoin. This is expected after a network partition.
+          description: Rooms were briefly on two shards, and some participants had to rejoin. This is expected after a network partition, or if replicas respond slowly.
           runbook: docs/alerts.md#roompinsplithealed
           runbook_url: https://github.com/roompin/roompin/blob/HEAD/docs/alerts.md#roompinsplithealed
 

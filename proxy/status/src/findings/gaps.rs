@@ -47,7 +47,7 @@ impl Gap {
     /// Returns what is missing, as the object of a sentence.
     pub(super) fn need(self) -> &'static str {
         match self {
-            Self::SecondShard => "two shards on which meetings can start",
+            Self::SecondShard => "a second shard on which meetings can start",
             Self::RejoinSetting => "'tunnels: { rejoin: true }' in the configuration",
             Self::ModuleSetting => "shard_module in the configuration",
             Self::SameSettings => "the same login and settings on all shards",

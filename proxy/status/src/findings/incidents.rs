@@ -198,7 +198,7 @@ impl Incidents {
     pub(super) fn findings(&self, is_standalone: bool) -> impl Iterator<Item = Finding> {
         // A failure that lasts has its own finding, to which this one adds only the losses.
         let is_news = |incident: &&Incident| incident.ended.is_some() || incident.has_losses();
-        let cure = "Look for the cause in the shard's logs, and see 'ctl events'. This is shown for an hour.";
+        let cure = "If you did not restart the shard, check its logs and 'ctl events'. This is shown for an hour.";
 
         let incidents = self.list.iter().filter(is_news);
         incidents.map(move |it| Info.finding("incident", it.describe(is_standalone), cure).about(&it.shard))

@@ -106,7 +106,8 @@ fn check_state(settings: &Settings, facts: &ShardFacts<'_>) -> Option<Finding> {
                 true => "this replica has not discovered the shard, and refuses its rooms",
                 false => "discovery no longer lists the shard, which is kept until its calls end",
             };
-            let cure = "Check the shard's DNS record or Service, or move its rooms with 'ctl down SHARD'.";
+            let cure = "If you have removed the shard, it disappears once it has no rooms. Otherwise, check its DNS record \
+                        or Service, or move its rooms with 'ctl down SHARD'.";
             Warning.finding("not_listed", cause, cure).after(SETTLING_DELAY)
         }
         _ if shard.is_withdrawn() => {

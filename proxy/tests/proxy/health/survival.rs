@@ -67,13 +67,13 @@ async fn status_names_what_a_meeting_lacks_to_survive() {
 
     run(&proxy, "ctl drain a").await;
     let only_on_b = "A meeting on b would not survive the loss of its shard.";
-    until_status(&proxy, 0, &format!("{only_on_b} Missing: two shards on which meetings can start.\n")).await;
+    until_status(&proxy, 0, &format!("{only_on_b} Missing: a second shard on which meetings can start.\n")).await;
     until_status(&proxy, 0, "run 'ctl ready a'.").await;
     run(&proxy, "ctl ready a").await;
 
     let [a, b] = [&shards.0, &shards.1].map(|shard| shard.port.address().to_string());
     let one_server = TestProxy::start(&(shards.configuration("", true).replace(&b, &a) + AUTOMATIC)).await;
-    until_status(&one_server, 1, "Missing: two shards on which meetings can start").await;
+    until_status(&one_server, 1, "Missing: a second shard on which meetings can start").await;
     drop(one_server);
 
     shards.1.append_to_config_js("config.deploymentInfo = { shard: 'b' };");
