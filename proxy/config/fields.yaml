@@ -135,7 +135,7 @@
   values: label selector
   about: Selects the Services. The default matches the controller's shards.
 - path: shards.kubernetes[].namespace
-  default: the proxy's
+  default: the proxy's or the kubeconfig's
   values: namespace
   about: Namespace of the Services.
 - path: shards.kubernetes[].port
@@ -238,7 +238,7 @@
     gets no rooms.
 - path: jitsi.guests
   values: boolean
-  about: Whether guests may join without that login. If unset, both are accepted.
+  about: Whether guests may join without logging in. If unset, shards may admit or refuse them.
 - path: jitsi.path
   default: "`/`"
   values: URL path
@@ -306,8 +306,8 @@
   default: required
   values: file
   about: >-
-    The mesh key, which authenticates replicas and encrypts their traffic. Create it with `openssl rand -base64 32`. 32
-    raw bytes or 64 hexadecimal digits also work.
+    The mesh key, which authenticates replicas and encrypts their traffic. Create it with `openssl rand -base64 32`. It
+    can also be 32 raw bytes or 64 hexadecimal digits.
 - path: cluster.previous_key_file
   values: file
   about: Second mesh key that this replica accepts, for [key rotation](../operations.md#rotating-keys).
@@ -315,8 +315,8 @@
   default: "`1s`"
   values: duration
   about: >-
-    [Maximum wait](configuration/cluster.md#timeouts) for other replicas to place a new room. Set at least ten times
-    their round-trip time.
+    [Maximum wait](configuration/cluster.md#timeouts) for other replicas to place a new room. It should be at least ten
+    times their round-trip time.
 
 - path: admin
   shape: section
@@ -332,8 +332,8 @@
   values: file
   haproxy: "`level admin`"
   about: >-
-    [Bearer token](admin-api.md#authentication) for changes. It should have at least 16 characters, and not be
-    world-readable.
+    [Bearer token](admin-api.md#authentication) that the admin API requires for changes. It should have at least 16
+    characters, and not be world-readable.
 - path: admin.room_names
   default: "`false`"
   values: boolean
@@ -506,7 +506,7 @@
   about: Time for which rooms wait for a [failing shard](configuration/probes.md#failing-shards) before they move.
 - path: probes.tcp
   shape: switch
-  default: "`on`, unless `http` checks the shard's own port"
+  default: "`on`, unless you configure `http` without a `port`"
   values: section, `off`
   haproxy: "`check`"
   about: Check that opens a TCP connection.
@@ -566,8 +566,7 @@
   default: "`false`"
   values: boolean
   about: >-
-    Counts failures only as in the [default check](configuration/probes.md#default-checks), for shards that may lack the
-    path.
+    Tolerates shards that lack the path, as the [default check](configuration/probes.md#default-checks) does.
 - path: probes.http.interval
   default: "`2s`"
   values: duration
@@ -709,7 +708,7 @@
     Time without traffic after which a WebSocket is closed with code 1001. A half-closed connection gets at most 30 s.
 - path: tunnels.buffer_max_bytes
   default: "`64KiB`"
-  values: size
+  values: "`4KiB` to `64KiB`"
   haproxy: "`tune.bufsize`"
   about: Buffer for a slow receiver, in each direction. When it is full, the sender waits.
 - path: tunnels.handshake_timeout
@@ -728,10 +727,11 @@
     `muc_domains: auto`.
 - path: tunnels.rejoin.muc_domains
   shape: list
+  default: none, which disables the rejoin
   values: "`auto`, or DNS names"
   about: >-
-    `auto` needs the `jitsi` section: the proxy reads `hosts.muc` from each shard, and checks that its web application
-    can rejoin. If you list the values of `hosts.muc`, without a tenant, clients of any version are asked to rejoin.
+    The shards' `hosts.muc` values, without a tenant. With a list, clients of any version are asked to rejoin. `auto`
+    needs the `jitsi` section, reads the values from the shards, and checks that their web application can rejoin.
 - path: tunnels.rejoin.mobile_apps
   default: "`false`"
   values: boolean
@@ -759,7 +759,9 @@
   default: "`off`"
   values: "`true`, a port, `off`"
   haproxy: "`redirect scheme`"
-  about: "[Redirects HTTP to HTTPS](configuration/tls.md#redirecting-to-https) on this port. `true` means 443."
+  about: >-
+    [Redirects HTTP to HTTPS](configuration/tls.md#redirecting-to-https). The value is the HTTPS port, and `true` means
+    443.
 - path: front.freebind
   default: "`false`"
   values: boolean
@@ -769,7 +771,7 @@
   shape: list
   values: up to 10000 networks
   haproxy: "`http-request deny`"
-  about: Clients that receive 403. Each can keep at most six connections open, for a few seconds.
+  about: Clients that receive 403.
 - path: front.deny_file
   values: "[list file](configuration.md#list-files)"
   haproxy: "`src -f`"
@@ -790,7 +792,7 @@
   haproxy: "`errorfile`"
   about: >-
     Body of the proxy's own 502, 503 and 504 responses. By default, a browser that finds no shard gets a page that
-    retries. It stops after two minutes, so that nobody enters a meeting unawares.
+    retries. The retries stop after two minutes, so that an unattended browser does not join later.
 - path: front.max_connections
   default: "`50000`"
   values: number
@@ -841,7 +843,7 @@
   default: "`10s`, or `keepalive` if set"
   values: duration
   haproxy: "`timeout http-keep-alive`"
-  about: Maximum idle time of an HTTP/2 connection. It may be below your load balancer's idle timeout.
+  about: Maximum idle time of an HTTP/2 connection. It can safely be below your load balancer's idle timeout.
 - path: front.keepalive_requests
   default: "`off`"
   values: number, `off`
@@ -850,11 +852,13 @@
   default: "`60s`"
   values: duration
   haproxy: "`timeout client`"
-  about: Limit for a pause in a request body, and for its total time. Waits for the shard do not count.
+  about: >-
+    Maximum pause in a request body. It also limits the body's total time, which `body_rate` extends. Waits for the
+    shard do not count.
 - path: front.body_rate
   default: "`500`"
   values: number
-  about: Each time that this many bytes of a body arrive, its total time is extended by one second.
+  about: Minimum rate of a request body, in bytes per second. Each such amount adds one second to the time limit.
 - path: front.write_timeout
   default: "`60s`"
   values: duration
@@ -1229,7 +1233,7 @@
   values: "`name`, `addr`"
   choices: [name, addr]
   haproxy: "`srvkey`"
-  about: How the table identifies servers. It matters until HAProxy has sent its first entry.
+  about: How the table identifies servers. The proxy needs this setting only until HAProxy has sent an entry.
 - path: haproxy.peers
   shape: sections
   default: required
@@ -1268,7 +1272,7 @@
 - path: haproxy.teach
   default: "`true`"
   values: boolean
-  about: Sends HAProxy the rooms that Roompin places. If `false`, the two must not serve clients at the same time.
+  about: Sends HAProxy the rooms that Roompin places. If `false`, the two proxies must not serve clients at once.
 - path: haproxy.max_rooms
   default: "`250000`"
   values: number
