@@ -17,7 +17,8 @@ pub struct AutoscalingSpec {
     #[x_kube(validation = schema::within("a number of shards", 1..=100))]
     pub min_shards: Option<i32>,
 
-    /// Maximum number of shards, including spares. It must be at least `minShards` plus `spareShards`.
+    /// Maximum number of shards, including spares. It must be at least `minShards` plus `spareShards`. Replacements can
+    /// exceed it temporarily.
     #[x_kube(validation = schema::within("a number of shards", 1..=100))]
     pub max_shards: i32,
 

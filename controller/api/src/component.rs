@@ -28,8 +28,8 @@ pub struct PodSettings {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub image: Option<String>,
 
-    /// Image pull policy: `Always`, `IfNotPresent` or `Never`. Defaults to `spec.image.pullPolicy` for Jitsi
-    /// components, and to `IfNotPresent` for proxies and media routers.
+    /// Image pull policy. Defaults to `spec.image.pullPolicy` for Jitsi components, and to `IfNotPresent` for the
+    /// others, such as proxies.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 16))]
     #[x_kube(validation = Rule::new("self in ['Always', 'IfNotPresent', 'Never']").message("write 'Always', 'IfNotPresent' or 'Never'"))]
@@ -75,7 +75,7 @@ pub struct PodSettings {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub service_account_name: Option<ObjectName>,
 
-    /// Environment variables for this component. They take precedence over variables from all other sources.
+    /// Environment variables for this component. They take precedence over `variables` and `envFrom`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(schema_with = "schema::compact::<Vec<EnvVar>>")]
     #[x_kube(merge_strategy = ListMerge::Map(vec!["name".into()]))]
@@ -144,8 +144,8 @@ pub struct RecorderSpec {
     #[x_kube(validation = schema::within("a number of recorders", 0..=1000))]
     pub max_replicas: Option<i32>,
 
-    /// Scaling rules based on the number of idle recorders, as in jitsi-autoscaler. If this field has more than a
-    /// schedule of counts, `replicas` is the minimum number of recorders instead of the number of idle recorders.
+    /// Scaling rules based on the number of idle recorders, as in jitsi-autoscaler. If you set anything here other than
+    /// a schedule of counts, `replicas` becomes the minimum number of recorders, idle or busy.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub scaling: Option<ScalingSpec>,
 
@@ -157,8 +157,8 @@ pub struct RecorderSpec {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub bucket: Option<BucketSpec>,
 
-    /// ConfigMap whose `finalize.sh` key contains a script to run after each recording. The script receives the
-    /// recording's directory as its argument, and is repeated until it succeeds.
+    /// ConfigMap whose `finalize.sh` key contains a script that replaces the upload to `bucket`. The script receives
+    /// the recording's directory, and is repeated until it succeeds. The pod is then deleted with its files.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[serde(rename = "finalizeScriptCM")]
     #[schemars(schema_with = "schema::compact::<LocalObjectReference>")]
@@ -194,8 +194,8 @@ pub struct WebSpec {
     #[serde(flatten)]
     pub pod: PodSettings,
 
-    /// Number of web pods per shard. With `externalScaling`, this is the initial number in a new shard, and the default
-    /// is 2. Defaults to 1.
+    /// Number of web pods per shard. Defaults to 1. With `externalScaling`, this is only a new shard's initial number,
+    /// and the default is 2.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[x_kube(validation = schema::within("a number of web pods", 1..=100))]
     pub replicas: Option<i32>,

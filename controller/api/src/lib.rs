@@ -247,8 +247,8 @@ pub struct JitsiSpec {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub autoscaling: Option<AutoscalingSpec>,
 
-    /// Regions to assign to the shards, in round-robin order. For example, with `[eu, us]`, four shards are placed in
-    /// `eu`, `us`, `eu` and `us`, in that order. If unset, all shards use the value of `region`.
+    /// Regions to assign to the shards, in round-robin order. With `[eu, us]`, four shards are in `eu`, `us`, `eu` and
+    /// `us`. If unset, all shards use the value of `region`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 100))]
     pub shard_regions: Vec<RegionName>,
@@ -374,10 +374,9 @@ pub struct JitsiShardSpec {
     #[serde(flatten)]
     pub template: ShardTemplate,
 
-    /// Drains the shard, so that it accepts no new conferences. If the shard belongs to a Jitsi, the controller deletes
-    /// the shard after its last conference ends. The controller sets this field when the Jitsi scales down, and clears
-    /// it if the Jitsi scales up again. A standalone shard is drained but not deleted. To remove a standalone shard,
-    /// delete its JitsiShard resource. Defaults to false.
+    /// Drains the shard, so that it accepts no new conferences. A shard of a Jitsi is deleted after its last conference
+    /// or at `drainDeadline`. The controller sets this field to remove or replace a shard, and clears it if the shard
+    /// is needed again. A standalone shard remains until you delete its JitsiShard. Defaults to false.
     #[serde(default, skip_serializing_if = "schema::is_false")]
     pub drain: bool,
 
@@ -412,8 +411,7 @@ pub struct JitsiShardSpec {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, KubeSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct ReconcileSettings {
-    /// Pauses reconciliation. The controller continues to update the status, but does not change any objects. Defaults
-    /// to false.
+    /// Pauses reconciliation. The controller still updates the status, but changes no objects. Defaults to false.
     #[serde(default, skip_serializing_if = "schema::is_false")]
     pub paused: bool,
 
@@ -432,13 +430,13 @@ pub struct ReconcileSettings {
     pub drain_deadline: Option<TimeText>,
 
     /// Maximum time that a shard, bridge or Jigasi drains after the controller notices that its node will be removed.
-    /// Set it below the time that your platform allows. All shards on such nodes are then replaced at once. See
-    /// docs/managed-kubernetes.md.
+    /// Set it below the time that your platform allows. With this field, all shards on such nodes are replaced at once.
+    /// See docs/managed-kubernetes.md.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub node_drain_deadline: Option<TimeText>,
 
-    /// Removes the PodDisruptionBudgets, so that a node drain interrupts calls. Set it only while a platform refuses to
-    /// start an upgrade because of them. Defaults to false.
+    /// Removes the PodDisruptionBudgets, so that a node drain interrupts calls. Set it only while the budgets block a
+    /// cluster upgrade. Defaults to false.
     #[serde(default, skip_serializing_if = "schema::is_false")]
     pub disable_disruption_budgets: bool,
 }

@@ -65,8 +65,9 @@ impl GroupKind {
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, KubeSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct ScalingSpec {
-    /// Number of instances to add in each scale-up. A value of 0 disables load-based scale-up. Defaults to 1. Bridges
-    /// instead scale in proportion to their load, unless you set a quantity, a number of periods or `gracePeriod`.
+    /// Number of instances to add in each scale-up. A value of 0 disables load-based scale-up. Defaults to 1. By
+    /// default, bridges scale in proportion to their load instead. They use fixed steps if you set a quantity, a number
+    /// of periods or `gracePeriod`, or if `spec.groups` has an entry for them.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[x_kube(validation = schema::within("a number", 0..=1000))]
     pub scale_up_quantity: Option<i32>,

@@ -18,7 +18,8 @@ use super::{
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, KubeSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct ShardTemplate {
-    /// Public host name of the deployment, such as `meet.example.org`. This name is also used as the XMPP domain.
+    /// Public host name of the deployment, such as `meet.example.org`. It is also the XMPP domain, unless `variables`
+    /// sets `XMPP_DOMAIN`.
     pub domain: HostName,
 
     /// Region of the shards and their bridges. In a Jitsi resource, `shardRegions` takes precedence over this field.
@@ -41,8 +42,8 @@ pub struct ShardTemplate {
     pub image_pull_secrets: Vec<LocalObjectReference>,
 
     /// Environment variables for the docker-jitsi-meet images. Each variable is passed to the components that read it,
-    /// and overrides any value that the controller generates. Values are not escaped. See "Special characters" in
-    /// docs/reference/controller.md.
+    /// and overrides the value that the controller generates, except for the XMPP passwords. Values are not escaped.
+    /// See "Special characters" in docs/reference/controller.md.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     #[schemars(schema_with = "schema::string_map")]
     pub variables: BTreeMap<String, String>,
@@ -124,7 +125,7 @@ pub struct ShardTemplate {
     pub subtitles: Option<Box<SubtitlesSpec>>,
 
     /// Allows bridges, recorders and gateways outside the cluster to connect to every shard's Prosody. Requires
-    /// `existingSecret`. See docs/machines.md.
+    /// `existingSecret`. See docs/reference/machines.md.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub outside: Option<Box<OutsideSpec>>,
 

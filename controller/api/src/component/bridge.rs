@@ -26,11 +26,11 @@ pub struct BridgeSpec {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub ports: Option<BridgePorts>,
 
-    /// Specifies how the bridges are exposed to media traffic from clients. With `hostPort`, each bridge uses the port
-    /// in `ports.udp` on its node. With `loadBalancer`, all bridges share one public address, and each bridge has its
-    /// own port. With `router`, all bridges share one address and one port. With `nodePort`, each bridge has its own
-    /// Service. With `podIP`, clients connect directly to the pods, which must be reachable from outside the cluster.
-    /// See docs/media.md. Defaults to `hostPort`.
+    /// Specifies how clients' media reaches the bridges. With `hostPort`, each bridge uses the port in `ports.udp` on
+    /// its node. With `loadBalancer`, all bridges share one public address, and each bridge has its own port. With
+    /// `router`, all bridges share one address and one port. With `nodePort`, each bridge has its own Service. With
+    /// `podIP`, clients connect directly to the pods, which must be reachable from outside the cluster. See
+    /// docs/media.md. Defaults to `hostPort`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(schema_with = "schema::optional_enum::<ExposureType>")]
     pub exposure: Option<ExposureType>,
@@ -58,14 +58,15 @@ pub struct BridgeSpec {
     #[serde(default, skip_serializing_if = "schema::is_false")]
     pub graceful_shutdown: bool,
 
-    /// Maximum time that a draining or terminating bridge waits for its conferences to end. Defaults to `4h`.
+    /// Time that a draining or terminating bridge waits for its conferences to end. A scale-down of autoscaled bridges
+    /// waits longer if the participants cannot be moved. Defaults to `4h`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub graceful_shutdown_timeout: Option<TimeText>,
 
-    /// Specifies when Jicofo moves participants from a draining bridge to other bridges: `never`, `atDeadline` (when
-    /// `gracefulShutdownTimeout` expires) or `atOnce` (when the drain starts). Moving a participant briefly interrupts
-    /// their audio and video. A scale-down of autoscaled bridges treats `never` as `atDeadline`. The setting also
-    /// applies to a pod that you delete. Defaults to `never`.
+    /// Specifies when Jicofo moves participants from a draining or deleted bridge to other bridges: `never`,
+    /// `atDeadline` (when `gracefulShutdownTimeout` expires) or `atOnce` (when the drain starts). Moving a participant
+    /// briefly interrupts their audio and video. Even with `never`, participants move at `nodeDrainDeadline`, and at
+    /// the deadline of an autoscaled bridge's scale-down. Defaults to `never`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(schema_with = "schema::optional_enum::<MoveEndpoints>")]
     pub move_endpoints: Option<MoveEndpoints>,
@@ -187,8 +188,8 @@ pub struct BridgePorts {
     #[x_kube(validation = schema::within("a number of bridges per node", 1..=100))]
     pub per_node: Option<i32>,
 
-    /// This field has no effect and is accepted only for compatibility with older resources. JVB does not support media
-    /// over TCP. Use TURN over TLS instead.
+    /// Has no effect, and exists for compatibility with older resources. JVB does not support media over TCP. Use TURN
+    /// over TLS instead.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub tcp: Option<i32>,
 }
