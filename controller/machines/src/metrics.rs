@@ -198,7 +198,7 @@ impl MachineMetrics {
             lost: counter(
                 &registry,
                 "roompin_machines_lost_total",
-                "Silent machines and failed launches that were given up although no list showed that they do not exist.",
+                "Silent machines and failed launches that are no longer tracked, although the machine may still exist.",
             ),
             scaling: autoscaler_names.then(|| ScalingCounters::new(&registry, true)),
             clouds: Mutex::default(),

@@ -184,7 +184,7 @@ impl Metrics {
         let reloads = reg::counters(
             to,
             "roompin_config_reloads_total",
-            "Configuration reloads (SIGHUP), by result; after an error the previous configuration stays active.",
+            "Configuration reloads, by result; after an error the previous configuration stays active.",
             &["result"],
         );
         let last_reload = reg::gauge(
@@ -223,7 +223,7 @@ impl Metrics {
             pins_expired: reg::counter(
                 to,
                 "roompin_pins_expired_total",
-                "Pins removed because their room had no request within rooms.ttl.",
+                "Pins removed because their room had no request or open tunnel within rooms.ttl.",
             ),
             table_refusals: reg::counter(
                 to,

@@ -60,7 +60,7 @@ impl LoadMetrics {
             critical: gauges(
                 registry,
                 "roompin_controller_jitsi_critical",
-                "1 for each Jitsi on which people cannot meet, with the reason of the condition that says so.",
+                "1 for each Jitsi on which people cannot meet, with the reason from its failing condition.",
                 &["namespace", "jitsi", "reason"],
             ),
             stress: float_gauges(

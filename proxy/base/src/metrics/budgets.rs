@@ -45,7 +45,7 @@ impl BudgetMetrics {
             utilisation: reg::float_gauges(
                 to,
                 "roompin_budget_used_ratio",
-                "Fraction of a budget that is in use. From 0.6, the heaviest sources are limited.",
+                "Fraction of a budget that is in use. From 0.6, the clients that use the most are limited.",
                 &["budget"],
             ),
             limit: reg::float_gauges(

@@ -289,7 +289,7 @@ impl ShardFamilies {
             pins_moved_here: counters(
                 to,
                 "roompin_pins_moved_total",
-                "Rooms moved to this shard by an operator, or because their previous shard was down or removed.",
+                "Rooms moved to this shard, for example by an operator or because their previous shard failed.",
                 &["to"],
             ),
             pins_moved_away: counters(

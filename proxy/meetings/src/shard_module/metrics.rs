@@ -17,7 +17,7 @@ impl ModuleMetrics {
             connected: reg::gauges(
                 to,
                 "roompin_module_connected",
-                "1 if this replica follows the shard's module, otherwise 0. Absent without shard_module.",
+                "1 if this replica is connected to the shard's module, otherwise 0. Absent without shard_module.",
                 &["shard"],
             ),
             records: reg::gauge(to, "roompin_module_records", "Meetings whose rules this replica can restore."),
@@ -25,8 +25,8 @@ impl ModuleMetrics {
             refused_calls: reg::counter(
                 to,
                 "roompin_calls_refused_total",
-                "Telephone calls that were refused, because their room may have just lost its rules. All replicas \
-                 count those that a shard module has refused.",
+                "Telephone calls that were refused, because their room may have just lost its rules. A refusal by \
+                 a shard module is counted on every replica.",
             ),
             refused: reg::counter(
                 to,

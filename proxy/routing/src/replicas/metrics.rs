@@ -59,12 +59,13 @@ impl ReplicaMetrics {
             unconfirmed: counter(
                 to,
                 "roompin_claims_unconfirmed_total",
-                "Placements made without a timely confirmation from the second-ranked replica.",
+                "Rooms placed without a timely confirmation from a second replica.",
             ),
             conflicts: counter(
                 to,
                 "roompin_conflicts_total",
-                "Rooms found pinned to two shards. Should stay at 0 except after a network partition.",
+                "Rooms found pinned to two shards. This is expected only after a network partition, or after claims \
+                 between replicas have timed out.",
             ),
             settled: counter(to, "roompin_conflicts_settled_total", "Pin conflicts that were resolved."),
             differences: counter(
