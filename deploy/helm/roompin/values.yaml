@@ -29,12 +29,12 @@ controller:
   # If true, the controller manages all namespaces and is granted a ClusterRole. If false, the controller manages only
   # the release namespace and is granted a Role.
   clusterWide: false
-  # Creates a ClusterRole that allows the controller to read nodes. The controller needs this permission to drain
-  # bridges on cordoned nodes and to replace bridges on deleted nodes.
+  # Creates a ClusterRole that allows the controller to read nodes. The controller needs this permission to replace
+  # shards and bridges on cordoned or lost nodes.
   nodes: true
-  # Creates the controller's roles and their bindings. They grant more than a namespace's `admin` has. To install the
-  # chart as such a user, set this value to false, and have a cluster administrator apply the CRDs and the output of
-  # `helm template --show-only templates/rbac.yaml`.
+  # Creates the controller's roles and their bindings. A user who is only a namespace's `admin` may not create them. To
+  # install the chart as such a user, set this value to false, and have a cluster administrator apply the CRDs and the
+  # output of `helm template --show-only templates/rbac.yaml`.
   createRoles: true
   # Settings for the jitsi-autoscaler-compatible REST API on port 3000. Recorder webhooks use the same port, but are
   # authenticated with separate keys. See docs/reference/rest-api.md.
@@ -102,13 +102,13 @@ jitsi:
   name: ""
   # Public host name of the deployment, such as `meet.example.org`. Required unless you set `domain` in `jitsi.spec`.
   domain: ""
-  # Number of shards. This value has the same name as in jitsi-helm. If you also set `shards` in `jitsi.spec`, that
-  # field takes precedence. If you set neither value, the Jitsi resource starts with one shard, and you can resize it
-  # with `kubectl scale`. If you set either value, Helm owns the `shards` field, so running `kubectl scale` causes a
-  # conflict during the next `helm upgrade`.
+  # Number of shards. `shards` in `jitsi.spec` takes precedence. If you set neither value, the Jitsi resource starts
+  # with one shard, and you can resize it with `kubectl scale`. If you set either value, Helm owns the `shards` field,
+  # so `kubectl scale` causes a conflict at the next upgrade with Helm 4.
   shardCount: null
   # Any other fields to set in the Jitsi resource's spec. See docs/reference/jitsi.md. Set `image.tag` to the release of
-  # Jitsi Meet that you want. Without it, a new Jitsi gets the tag that `Chart.yaml` names, and `helm upgrade` keeps that.
+  # Jitsi Meet that you want. Without it, a new Jitsi normally gets the tag that `Chart.yaml` names, and
+  # `helm upgrade` does not change the tag.
   spec: {}
 
 # The chart can deploy proxies for shards that you manage yourself. These values do not affect the proxies that belong
@@ -120,9 +120,9 @@ proxy:
   replicas: 2
   # Proxy configuration. See docs/reference/configuration.md. The chart sets `listen`, as well as the addresses and
   # paths in `admin`, `cluster` and `snapshot`. It also changes the default of `log.format` to `json`. Unless you set
-  # `shards.static`, `shards.dns` or `shards.kubernetes`, every Service with the label `app.kubernetes.io/component=web`
-  # is treated as a shard. For meetings that survive the loss of their shard, set
-  # `{jitsi: {domain: meet.example.org}, tunnels: {rejoin: true}}`.
+  # `shards.static`, `shards.dns` or `shards.kubernetes`, every Service in the release's namespace with the label
+  # `app.kubernetes.io/component=web` is treated as a shard. To let browsers rejoin without a reload when their shard
+  # fails, set `{jitsi: {domain: meet.example.org}, tunnels: {rejoin: true}}`.
   config: {}
   # Name of an existing Secret that contains the mesh key in `mesh.key`. The replicas use the mesh key to authenticate
   # each other. If empty, `helm install` generates a key, which is preserved across upgrades. Required if the chart is
@@ -132,7 +132,7 @@ proxy:
   # Name of an existing Secret whose `token` key contains the admin API token. If empty, `helm install` generates a
   # token, which is preserved across upgrades. Required if the chart is rendered without access to the cluster.
   existingAdminTokenSecret: ""
-  # Name of an existing Secret that contains the keys of the shard module in `shard.key`, one on each line. If set, the
+  # Name of an existing Secret whose `shard.key` entry contains the shard module's keys, one on each line. If set, the
   # chart also sets `shard_module.key_file`. See docs/moving-rooms.md.
   existingShardKeySecret: ""
   # Compute resources for the container.
@@ -150,8 +150,7 @@ proxy:
   podLabels: {}
   # Name of the PriorityClass of the pods.
   priorityClassName: ""
-  # Changes to the security context of the pods. The default meets the `restricted` Pod Security Standard with user
-  # 65532. An ID that is `null` is removed, so OpenShift needs `{runAsUser: null, runAsGroup: null, fsGroup: null}`.
+  # Changes to the security context of the pods, as in `controller.podSecurityContext`.
   podSecurityContext: {runAsNonRoot: true, runAsUser: 65532, runAsGroup: 65532, fsGroup: 65532, seccompProfile: {type: RuntimeDefault}}
   # Changes to the security context of the container.
   securityContext: {allowPrivilegeEscalation: false, readOnlyRootFilesystem: true, capabilities: {drop: [ALL]}}
@@ -250,8 +249,7 @@ machines:
   podLabels: {}
   # Name of the PriorityClass of the pod.
   priorityClassName: ""
-  # Changes to the security context of the pod. The default meets the `restricted` Pod Security Standard with user
-  # 65532. An ID that is `null` is removed, so OpenShift needs `{runAsUser: null, runAsGroup: null, fsGroup: null}`.
+  # Changes to the security context of the pod, as in `controller.podSecurityContext`.
   podSecurityContext: {runAsNonRoot: true, runAsUser: 65532, runAsGroup: 65532, fsGroup: 65532, seccompProfile: {type: RuntimeDefault}}
   # Changes to the security context of the container.
   securityContext: {allowPrivilegeEscalation: false, readOnlyRootFilesystem: true, capabilities: {drop: [ALL]}}
