@@ -169,7 +169,8 @@ pub fn read(path: &Path) -> Result<Vec<u8>, CertificateError> {
     if content.len() as u64 > MAX_BYTES { Err(CertificateError::TooLarge) } else { Ok(common::text::utf8(content)) }
 }
 
-/// Returns the cryptography provider for TLS.
+/// Returns the cryptography provider for TLS. With its default key exchanges, a client that offers P-384 but not
+/// X25519MLKEM768 may need one more round trip. Current Chromium and Firefox are not affected.
 pub fn provider() -> CryptoProvider {
     aws_lc_rs::default_provider()
 }

@@ -3,8 +3,7 @@ apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
 namespace: jitsi
 resources:
-  - ../../base
+  - ../default
 components:
-  - ../../components/nodes
   - ../../../prometheus
   - ../../../grafana

@@ -3,7 +3,5 @@ apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
 namespace: jitsi
 resources:
-  - ../../base
+  - ../default
   - jitsi.yaml
-components:
-  - ../../components/nodes

@@ -69,7 +69,10 @@ const REASONS: [(&[&str], &str); 7] = [
     (&["errorloc", "errorloc302", "errorloc303", "http-error", "errorfiles"], "set front.error_page to an HTML file"),
     (&["compression"], COMPRESSION),
     (&["cookie", "appsession", "force-persist", "ignore-persist"], "Roompin pins rooms, not individual clients"),
-    (&["use-server"], "Roompin selects the shard by the room, and by the name in a path that starts with /colibri-ws/"),
+    (
+        &["use-server"],
+        "Roompin selects the shard by the room, and finds the bridge for a path in /colibri-ws/ by itself; other rules are lost",
+    ),
     (&["unique-id-header"], "Roompin sends a request ID in X-Request-Id"),
     (&["disabled"], "this section was imported as if it were enabled: remove it and repeat the import"),
 ];

@@ -14,7 +14,7 @@ use proxy_base::{
 };
 use proxy_config::{Config, Extensions, Jitsi, Route, RouteAction};
 use proxy_meetings::{
-    meeting_check::{Assessment, Audit, RejoinPolicy},
+    meeting_check::{Assessment, Audit, Obstacle, RejoinPolicy},
     shard_module::{Attendance, Health, ShardReport, Status},
 };
 use proxy_routing::{
@@ -24,7 +24,10 @@ use proxy_routing::{
     },
     shards::discovery::source_names,
 };
-use router_core::{shard::ShardState, shard_set::Shard};
+use router_core::{
+    shard::ShardState,
+    shard_set::{CheckProblem, Shard},
+};
 use serde::Serialize;
 
 use super::incidents::{Condition, DETECTION_DELAY, Losses};
@@ -189,6 +192,13 @@ impl ShardFacts<'_> {
     /// Returns whether the shard is one of two machines that `roompin-shard` keeps equal.
     pub(super) fn is_paired(&self) -> bool {
         self.assessment.as_ref().is_some_and(|it| it.seen.pairing.is_some())
+    }
+
+    /// Returns whether the shard redirects the meeting check, and the health check has found the setting that causes it.
+    pub(super) fn is_in_redirect_loop(&self) -> bool {
+        let obstacle = self.assessment.as_ref().and_then(|it| it.seen.obstacle());
+        matches!(obstacle, Some(Obstacle::Login(300..=399)))
+            && self.shard.check_problem_kind() == Some(CheckProblem::Diagnosed)
     }
 
     pub(super) fn health(&self) -> Option<&Health> {

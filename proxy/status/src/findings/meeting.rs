@@ -50,7 +50,9 @@ pub(super) fn check(
     check_urls(jitsi, &shard.seen.site, found);
     gaps::check_rejoin(settings, facts, found);
     found.extend(check_bridge_id(facts));
-    check_obstacle(jitsi, shard, found);
+    if !facts.is_in_redirect_loop() {
+        check_obstacle(jitsi, shard, found);
+    }
     check_coverage(facts, shard, found);
     found.extend(shard.seen.pairing.iter().flat_map(check_pairing));
 

@@ -113,8 +113,7 @@ fn check_site(facts: &Facts<'_>, found: &mut Vec<Finding>) {
         let delay = if facts.process.not_ready.is_some() { READINESS_DELAY } else { Duration::ZERO };
         found.push(Critical.finding("no_shard", "no shard accepts new rooms", cure).after(delay));
     } else if !facts.shards.iter().any(|it| it.shard.can_start_meetings()) {
-        let cure =
-            "Repair a shard. In case the check is wrong, rooms are still sent to the shards whose state is ready.";
+        let cure = "Repair a shard. Rooms are still sent to the shards whose state is ready, because the check could be wrong.";
         found.push(Critical.finding("no_meeting", "no meeting can start on any shard that is in service", cure));
     }
 

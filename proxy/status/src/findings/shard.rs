@@ -130,6 +130,8 @@ fn check_state(settings: &Settings, facts: &ShardFacts<'_>) -> Option<Finding> {
             )
         }
         _ if shard.slowness().is_some() => return None,
+        // The shard stays ready, so its rooms are lost even if another shard works.
+        (Some(problem), _) if facts.is_in_redirect_loop() => Critical.finding("health_check", problem, cure_for(facts)),
         (Some(problem), _) => {
             // Without a `jitsi` section, the server may not run Jitsi and so have no `/http-bind` for the health check.
             // The problem is then usually only informational.

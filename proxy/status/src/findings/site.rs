@@ -52,8 +52,11 @@ impl Verdict {
 }
 
 fn add(all: &mut Vec<Finding>, replica: &str, finding: Finding) {
-    let is_same =
-        |it: &&mut Finding| (&it.kind, &it.subjects, &it.cause) == (&finding.kind, &finding.subjects, &finding.cause);
+    // Each replica can get another error from the same failed shard.
+    let is_same = |it: &&mut Finding| {
+        (&it.kind, &it.subjects) == (&finding.kind, &finding.subjects)
+            && (it.cause == finding.cause || it.kind == "shard_down")
+    };
     let Some(known) = all.iter_mut().find(is_same) else {
         return all.push(Finding { replicas: vec![replica.into()], remote: true, ..finding });
     };
@@ -88,6 +91,14 @@ mod tests {
             listed,
             [("shared", String::new(), false), ("here", "a".into(), false), ("there", "b".into(), true)]
         );
+    }
+
+    #[test]
+    fn failed_shard_is_one_problem_even_if_the_replicas_get_different_errors() {
+        let down = |cause| Verdict::new(vec![Finding::shard_fault("shard_down", cause, "")], Vec::new());
+
+        let site = down("no route").with_peers("a", vec![ReplicaStatus::new("b".into(), &down("timeout"))]);
+        assert_eq!(site.summary, "1 critical problem");
     }
 
     #[test]

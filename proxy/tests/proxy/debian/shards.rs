@@ -144,6 +144,20 @@ async fn mismatches_are_reported_with_the_setting_that_corrects_them() {
 
 #[tokio::test]
 #[ignore = "needs nginx: make test-all"]
+async fn redirect_loop_for_the_domain_of_the_site_is_critical() {
+    let shard = Shard::start().await;
+    let proxy = TestProxy::start(&shard.configuration("redirect", "", "jitsi: {domain: meet.test}")).await;
+
+    let status = async || proxy.admin_request("GET", "/v1/status").await.body;
+    poll_until("only the loop is reported", status, |it| {
+        it.contains("redirect loop") && !it.contains("credentials_file")
+    })
+    .await;
+    until("the site is reported as down", async || proxy.get("/roompin:health").await.status == 503).await;
+}
+
+#[tokio::test]
+#[ignore = "needs nginx: make test-all"]
 async fn shards_that_reject_only_the_health_check_stay_up() {
     let shard = Shard::start().await;
     let cases = [

@@ -173,7 +173,7 @@ impl ShardRecord {
             Responsiveness::Slow => Some(format!("it is slow ({symptom})")),
             Responsiveness::Silent => Some(format!("it is slow, and Prosody is silent ({symptom})")),
             Responsiveness::Lost => {
-                Some(format!("Prosody has been silent for {} s ({symptom})", MAX_SILENCE.as_secs()))
+                Some(format!("the shard has not responded for more than {} s ({symptom})", MAX_SILENCE.as_secs()))
             }
         }
     }

@@ -78,7 +78,6 @@ pub(super) async fn run(source: DnsSource, static_hosts: Option<(StaticHosts, Kn
             }
             Err(error) => {
                 failures = failures.saturating_add(1);
-                watcher.servers = None;
                 watcher.log.report(vec![error.to_string()], &reporter.source);
                 reporter.failed(error);
                 schedule::after_failure(&watcher.source, failures)
@@ -93,7 +92,7 @@ pub(super) async fn run(source: DnsSource, static_hosts: Option<(StaticHosts, Kn
 /// State of a DNS source between rounds.
 struct Watcher {
     source: DnsSource,
-    /// Created on demand, and recreated after a failure because `/etc/resolv.conf` may have changed.
+    /// Created on demand, and recreated after a failure or a negative response, because `/etc/resolv.conf` may have changed.
     servers: Option<Servers>,
     listing: Listing,
     /// Last known addresses of each target, used if its lookup fails.
@@ -145,7 +144,7 @@ impl Watcher {
             (None, DnsRecord::Srv { service }) => self.srv_round(&servers, &service).await,
             (None, DnsRecord::Host { shard, host, port }) => self.host_round(&servers, &shard, &host, port).await,
         };
-        self.servers = Some(servers);
+        self.servers = round.is_ok().then_some(servers);
 
         match round {
             Err(LookupError::Negative(error, ttl)) => {

@@ -160,9 +160,13 @@ impl Servers {
     /// because otherwise a flaky server could make discovery switch to another name's records.
     async fn search(&self, name: &str, record: RecordType) -> Result<(Name, Lookup), LookupError> {
         let mut negative = None;
-        for name in self.names(name).map_err(LookupError::Failed)? {
-            match self.query_servers(&name, record).await {
-                Ok(lookup) => return Ok((name, lookup)),
+        for candidate in self.names(name).map_err(LookupError::Failed)? {
+            // A name with a search suffix would look like a typing error, so the error has the name as configured.
+            let has_suffix = candidate.iter().count() > name.trim_end_matches('.').split('.').count();
+
+            match self.query_servers(&candidate, record).await {
+                Ok(lookup) => return Ok((candidate, lookup)),
+                Err(LookupError::Negative(..)) if has_suffix => {}
                 Err(error @ LookupError::Negative(..)) => negative = Some(error),
                 Err(failed) => return Err(failed),
             }

@@ -42,3 +42,24 @@ fn names_are_canonical_and_the_root_is_empty() {
 fn invalid_name_is_an_error() {
     assert!(candidates(&"a".repeat(64), &[], 1).is_err());
 }
+
+#[tokio::test]
+async fn unknown_name_is_reported_without_a_search_suffix() {
+    let socket = tokio::net::UdpSocket::bind("127.0.0.1:0").await.unwrap();
+    let mut servers = Servers::new("", &[socket.local_addr().unwrap()]).unwrap();
+    (servers.search, servers.ndots) = (vec![Name::from_str_relaxed("example.net").unwrap()], 1);
+
+    tokio::spawn(async move {
+        let mut message = [0; 512];
+        while let Ok((length, client)) = socket.recv_from(&mut message).await {
+            // These flags turn the query into a response with the code NXDOMAIN.
+            message[2..4].copy_from_slice(&[0x81, 0x83]);
+            socket.send_to(&message[..length], client).await.unwrap();
+        }
+    });
+
+    let Err(LookupError::Negative(error, _)) = servers.srv("_http._tcp.example.org").await else {
+        panic!("not negative")
+    };
+    assert_eq!(error.to_string(), "SRV _http._tcp.example.org.: no such name");
+}
