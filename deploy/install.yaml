@@ -112,8 +112,9 @@ spec:
                     - message: write a number of conferences from 1 to 1000000
                       rule: self >= 1 && self <= 1000000
                   maxShards:
-                    description: Maximum number of shards, including spares. It must
-                      be at least `minShards` plus `spareShards`.
+                    description: |-
+                      Maximum number of shards, including spares. It must be at least `minShards` plus `spareShards`. Replacements can
+                      exceed it temporarily.
                     format: int32
                     type: integer
                     x-kubernetes-validations:
@@ -430,8 +431,8 @@ spec:
                 type: object
               disableDisruptionBudgets:
                 description: |-
-                  Removes the PodDisruptionBudgets, so that a node drain interrupts calls. Set it only while a platform refuses to
-                  start an upgrade because of them. Defaults to false.
+                  Removes the PodDisruptionBudgets, so that a node drain interrupts calls. Set it only while the budgets block a
+                  cluster upgrade. Defaults to false.
                 type: boolean
               disableGracefulUpgrade:
                 description: |-
@@ -439,8 +440,9 @@ spec:
                   controller applies such changes by draining and replacing the shards one at a time. Defaults to false.
                 type: boolean
               domain:
-                description: Public host name of the deployment, such as `meet.example.org`.
-                  This name is also used as the XMPP domain.
+                description: |-
+                  Public host name of the deployment, such as `meet.example.org`. It is also the XMPP domain, unless `variables`
+                  sets `XMPP_DOMAIN`.
                 maxLength: 253
                 type: string
                 x-kubernetes-validations:
@@ -1144,8 +1146,8 @@ spec:
                     type: array
                   finalizeScriptCM:
                     description: |-
-                      ConfigMap whose `finalize.sh` key contains a script to run after each recording. The script receives the
-                      recording's directory as its argument, and is repeated until it succeeds.
+                      ConfigMap whose `finalize.sh` key contains a script that replaces the upload to `bucket`. The script receives
+                      the recording's directory, and is repeated until it succeeds. The pod is then deleted with its files.
                     properties:
                       name:
                         type: string
@@ -1321,8 +1323,8 @@ spec:
                     type: object
                   scaling:
                     description: |-
-                      Scaling rules based on the number of idle recorders, as in jitsi-autoscaler. If this field has more than a
-                      schedule of counts, `replicas` is the minimum number of recorders instead of the number of idle recorders.
+                      Scaling rules based on the number of idle recorders, as in jitsi-autoscaler. If you set anything here other than
+                      a schedule of counts, `replicas` becomes the minimum number of recorders, idle or busy.
                     nullable: true
                     properties:
                       enableAutoScale:
@@ -2762,7 +2764,7 @@ spec:
                     type: boolean
                   env:
                     description: Environment variables for this component. They take
-                      precedence over variables from all other sources.
+                      precedence over `variables` and `envFrom`.
                     items:
                       properties:
                         name:
@@ -2853,11 +2855,11 @@ spec:
                     type: array
                   exposure:
                     description: |-
-                      Specifies how the bridges are exposed to media traffic from clients. With `hostPort`, each bridge uses the port
-                      in `ports.udp` on its node. With `loadBalancer`, all bridges share one public address, and each bridge has its
-                      own port. With `router`, all bridges share one address and one port. With `nodePort`, each bridge has its own
-                      Service. With `podIP`, clients connect directly to the pods, which must be reachable from outside the cluster.
-                      See docs/media.md. Defaults to `hostPort`.
+                      Specifies how clients' media reaches the bridges. With `hostPort`, each bridge uses the port in `ports.udp` on
+                      its node. With `loadBalancer`, all bridges share one public address, and each bridge has its own port. With
+                      `router`, all bridges share one address and one port. With `nodePort`, each bridge has its own Service. With
+                      `podIP`, clients connect directly to the pods, which must be reachable from outside the cluster. See
+                      docs/media.md. Defaults to `hostPort`.
                     enum:
                     - hostPort
                     - podIP
@@ -2873,8 +2875,9 @@ spec:
                       their pods are deleted or evicted. Defaults to false.
                     type: boolean
                   gracefulShutdownTimeout:
-                    description: Maximum time that a draining or terminating bridge
-                      waits for its conferences to end. Defaults to `4h`.
+                    description: |-
+                      Time that a draining or terminating bridge waits for its conferences to end. A scale-down of autoscaled bridges
+                      waits longer if the participants cannot be moved. Defaults to `4h`.
                     maxLength: 20
                     nullable: true
                     type: string
@@ -2889,8 +2892,8 @@ spec:
                     type: string
                   imagePullPolicy:
                     description: |-
-                      Image pull policy: `Always`, `IfNotPresent` or `Never`. Defaults to `spec.image.pullPolicy` for Jitsi
-                      components, and to `IfNotPresent` for proxies and media routers.
+                      Image pull policy. Defaults to `spec.image.pullPolicy` for Jitsi components, and to `IfNotPresent` for the
+                      others, such as proxies.
                     maxLength: 16
                     nullable: true
                     type: string
@@ -2913,10 +2916,10 @@ spec:
                     x-kubernetes-list-type: map
                   moveEndpoints:
                     description: |-
-                      Specifies when Jicofo moves participants from a draining bridge to other bridges: `never`, `atDeadline` (when
-                      `gracefulShutdownTimeout` expires) or `atOnce` (when the drain starts). Moving a participant briefly interrupts
-                      their audio and video. A scale-down of autoscaled bridges treats `never` as `atDeadline`. The setting also
-                      applies to a pod that you delete. Defaults to `never`.
+                      Specifies when Jicofo moves participants from a draining or deleted bridge to other bridges: `never`,
+                      `atDeadline` (when `gracefulShutdownTimeout` expires) or `atOnce` (when the drain starts). Moving a participant
+                      briefly interrupts their audio and video. Even with `never`, participants move at `nodeDrainDeadline`, and at
+                      the deadline of an autoscaled bridge's scale-down. Defaults to `never`.
                     enum:
                     - never
                     - atDeadline
@@ -3028,8 +3031,8 @@ spec:
                           rule: self >= 1 && self <= 100
                       tcp:
                         description: |-
-                          This field has no effect and is accepted only for compatibility with older resources. JVB does not support media
-                          over TCP. Use TURN over TLS instead.
+                          Has no effect, and exists for compatibility with older resources. JVB does not support media over TCP. Use TURN
+                          over TLS instead.
                         format: int32
                         nullable: true
                         type: integer
@@ -3171,8 +3174,9 @@ spec:
                           rule: self >= 1 && self <= 100
                       scaleUpQuantity:
                         description: |-
-                          Number of instances to add in each scale-up. A value of 0 disables load-based scale-up. Defaults to 1. Bridges
-                          instead scale in proportion to their load, unless you set a quantity, a number of periods or `gracePeriod`.
+                          Number of instances to add in each scale-up. A value of 0 disables load-based scale-up. Defaults to 1. By
+                          default, bridges scale in proportion to their load instead. They use fixed steps if you set a quantity, a number
+                          of periods or `gracePeriod`, or if `spec.groups` has an entry for them.
                         format: int32
                         nullable: true
                         type: integer
@@ -4284,8 +4288,8 @@ spec:
               nodeDrainDeadline:
                 description: |-
                   Maximum time that a shard, bridge or Jigasi drains after the controller notices that its node will be removed.
-                  Set it below the time that your platform allows. All shards on such nodes are then replaced at once. See
-                  docs/managed-kubernetes.md.
+                  Set it below the time that your platform allows. With this field, all shards on such nodes are replaced at once.
+                  See docs/managed-kubernetes.md.
                 maxLength: 20
                 nullable: true
                 type: string
@@ -4296,7 +4300,7 @@ spec:
               outside:
                 description: |-
                   Allows bridges, recorders and gateways outside the cluster to connect to every shard's Prosody. Requires
-                  `existingSecret`. See docs/machines.md.
+                  `existingSecret`. See docs/reference/machines.md.
                 nullable: true
                 properties:
                   from:
@@ -4370,9 +4374,8 @@ spec:
                 - message: write the networks of the machines in 'from', such as [10.20.0.0/16]
                   rule: has(self.from) && size(self.from) > 0
               paused:
-                description: |-
-                  Pauses reconciliation. The controller continues to update the status, but does not change any objects. Defaults
-                  to false.
+                description: Pauses reconciliation. The controller still updates the
+                  status, but changes no objects. Defaults to false.
                 type: boolean
               podTemplate:
                 description: |-
@@ -5260,8 +5263,8 @@ spec:
                   rule: self.matches('^[A-Za-z0-9]([-A-Za-z0-9_.]*[A-Za-z0-9])?$')
               shardRegions:
                 description: |-
-                  Regions to assign to the shards, in round-robin order. For example, with `[eu, us]`, four shards are placed in
-                  `eu`, `us`, `eu` and `us`, in that order. If unset, all shards use the value of `region`.
+                  Regions to assign to the shards, in round-robin order. With `[eu, us]`, four shards are in `eu`, `us`, `eu` and
+                  `us`. If unset, all shards use the value of `region`.
                 items:
                   maxLength: 63
                   type: string
@@ -5420,8 +5423,8 @@ spec:
                     type: array
                   finalizeScriptCM:
                     description: |-
-                      ConfigMap whose `finalize.sh` key contains a script to run after each recording. The script receives the
-                      recording's directory as its argument, and is repeated until it succeeds.
+                      ConfigMap whose `finalize.sh` key contains a script that replaces the upload to `bucket`. The script receives
+                      the recording's directory, and is repeated until it succeeds. The pod is then deleted with its files.
                     properties:
                       name:
                         type: string
@@ -5597,8 +5600,8 @@ spec:
                     type: object
                   scaling:
                     description: |-
-                      Scaling rules based on the number of idle recorders, as in jitsi-autoscaler. If this field has more than a
-                      schedule of counts, `replicas` is the minimum number of recorders instead of the number of idle recorders.
+                      Scaling rules based on the number of idle recorders, as in jitsi-autoscaler. If you set anything here other than
+                      a schedule of counts, `replicas` becomes the minimum number of recorders, idle or busy.
                     nullable: true
                     properties:
                       enableAutoScale:
@@ -6530,8 +6533,8 @@ spec:
                   type: string
                 description: |-
                   Environment variables for the docker-jitsi-meet images. Each variable is passed to the components that read it,
-                  and overrides any value that the controller generates. Values are not escaped. See "Special characters" in
-                  docs/reference/controller.md.
+                  and overrides the value that the controller generates, except for the XMPP passwords. Values are not escaped.
+                  See "Special characters" in docs/reference/controller.md.
                 type: object
               visitors:
                 description: |-
@@ -7185,8 +7188,8 @@ spec:
                     type: string
                   replicas:
                     description: |-
-                      Number of web pods per shard. With `externalScaling`, this is the initial number in a new shard, and the default
-                      is 2. Defaults to 1.
+                      Number of web pods per shard. Defaults to 1. With `externalScaling`, this is only a new shard's initial number,
+                      and the default is 2.
                     format: int32
                     nullable: true
                     type: integer
@@ -8116,8 +8119,8 @@ spec:
                 type: object
               disableDisruptionBudgets:
                 description: |-
-                  Removes the PodDisruptionBudgets, so that a node drain interrupts calls. Set it only while a platform refuses to
-                  start an upgrade because of them. Defaults to false.
+                  Removes the PodDisruptionBudgets, so that a node drain interrupts calls. Set it only while the budgets block a
+                  cluster upgrade. Defaults to false.
                 type: boolean
               disableGracefulUpgrade:
                 description: |-
@@ -8125,8 +8128,9 @@ spec:
                   controller applies such changes by draining and replacing the shards one at a time. Defaults to false.
                 type: boolean
               domain:
-                description: Public host name of the deployment, such as `meet.example.org`.
-                  This name is also used as the XMPP domain.
+                description: |-
+                  Public host name of the deployment, such as `meet.example.org`. It is also the XMPP domain, unless `variables`
+                  sets `XMPP_DOMAIN`.
                 maxLength: 253
                 type: string
                 x-kubernetes-validations:
@@ -8135,10 +8139,9 @@ spec:
                   rule: self.matches('^[a-z0-9]([-a-z0-9]*[a-z0-9])?([.][a-z0-9]([-a-z0-9]*[a-z0-9])?)*$')
               drain:
                 description: |-
-                  Drains the shard, so that it accepts no new conferences. If the shard belongs to a Jitsi, the controller deletes
-                  the shard after its last conference ends. The controller sets this field when the Jitsi scales down, and clears
-                  it if the Jitsi scales up again. A standalone shard is drained but not deleted. To remove a standalone shard,
-                  delete its JitsiShard resource. Defaults to false.
+                  Drains the shard, so that it accepts no new conferences. A shard of a Jitsi is deleted after its last conference
+                  or at `drainDeadline`. The controller sets this field to remove or replace a shard, and clears it if the shard
+                  is needed again. A standalone shard remains until you delete its JitsiShard. Defaults to false.
                 type: boolean
               drainDeadline:
                 description: |-
@@ -8691,8 +8694,8 @@ spec:
                     type: array
                   finalizeScriptCM:
                     description: |-
-                      ConfigMap whose `finalize.sh` key contains a script to run after each recording. The script receives the
-                      recording's directory as its argument, and is repeated until it succeeds.
+                      ConfigMap whose `finalize.sh` key contains a script that replaces the upload to `bucket`. The script receives
+                      the recording's directory, and is repeated until it succeeds. The pod is then deleted with its files.
                     properties:
                       name:
                         type: string
@@ -8868,8 +8871,8 @@ spec:
                     type: object
                   scaling:
                     description: |-
-                      Scaling rules based on the number of idle recorders, as in jitsi-autoscaler. If this field has more than a
-                      schedule of counts, `replicas` is the minimum number of recorders instead of the number of idle recorders.
+                      Scaling rules based on the number of idle recorders, as in jitsi-autoscaler. If you set anything here other than
+                      a schedule of counts, `replicas` becomes the minimum number of recorders, idle or busy.
                     nullable: true
                     properties:
                       enableAutoScale:
@@ -10309,7 +10312,7 @@ spec:
                     type: boolean
                   env:
                     description: Environment variables for this component. They take
-                      precedence over variables from all other sources.
+                      precedence over `variables` and `envFrom`.
                     items:
                       properties:
                         name:
@@ -10400,11 +10403,11 @@ spec:
                     type: array
                   exposure:
                     description: |-
-                      Specifies how the bridges are exposed to media traffic from clients. With `hostPort`, each bridge uses the port
-                      in `ports.udp` on its node. With `loadBalancer`, all bridges share one public address, and each bridge has its
-                      own port. With `router`, all bridges share one address and one port. With `nodePort`, each bridge has its own
-                      Service. With `podIP`, clients connect directly to the pods, which must be reachable from outside the cluster.
-                      See docs/media.md. Defaults to `hostPort`.
+                      Specifies how clients' media reaches the bridges. With `hostPort`, each bridge uses the port in `ports.udp` on
+                      its node. With `loadBalancer`, all bridges share one public address, and each bridge has its own port. With
+                      `router`, all bridges share one address and one port. With `nodePort`, each bridge has its own Service. With
+                      `podIP`, clients connect directly to the pods, which must be reachable from outside the cluster. See
+                      docs/media.md. Defaults to `hostPort`.
                     enum:
                     - hostPort
                     - podIP
@@ -10420,8 +10423,9 @@ spec:
                       their pods are deleted or evicted. Defaults to false.
                     type: boolean
                   gracefulShutdownTimeout:
-                    description: Maximum time that a draining or terminating bridge
-                      waits for its conferences to end. Defaults to `4h`.
+                    description: |-
+                      Time that a draining or terminating bridge waits for its conferences to end. A scale-down of autoscaled bridges
+                      waits longer if the participants cannot be moved. Defaults to `4h`.
                     maxLength: 20
                     nullable: true
                     type: string
@@ -10436,8 +10440,8 @@ spec:
                     type: string
                   imagePullPolicy:
                     description: |-
-                      Image pull policy: `Always`, `IfNotPresent` or `Never`. Defaults to `spec.image.pullPolicy` for Jitsi
-                      components, and to `IfNotPresent` for proxies and media routers.
+                      Image pull policy. Defaults to `spec.image.pullPolicy` for Jitsi components, and to `IfNotPresent` for the
+                      others, such as proxies.
                     maxLength: 16
                     nullable: true
                     type: string
@@ -10460,10 +10464,10 @@ spec:
                     x-kubernetes-list-type: map
                   moveEndpoints:
                     description: |-
-                      Specifies when Jicofo moves participants from a draining bridge to other bridges: `never`, `atDeadline` (when
-                      `gracefulShutdownTimeout` expires) or `atOnce` (when the drain starts). Moving a participant briefly interrupts
-                      their audio and video. A scale-down of autoscaled bridges treats `never` as `atDeadline`. The setting also
-                      applies to a pod that you delete. Defaults to `never`.
+                      Specifies when Jicofo moves participants from a draining or deleted bridge to other bridges: `never`,
+                      `atDeadline` (when `gracefulShutdownTimeout` expires) or `atOnce` (when the drain starts). Moving a participant
+                      briefly interrupts their audio and video. Even with `never`, participants move at `nodeDrainDeadline`, and at
+                      the deadline of an autoscaled bridge's scale-down. Defaults to `never`.
                     enum:
                     - never
                     - atDeadline
@@ -10575,8 +10579,8 @@ spec:
                           rule: self >= 1 && self <= 100
                       tcp:
                         description: |-
-                          This field has no effect and is accepted only for compatibility with older resources. JVB does not support media
-                          over TCP. Use TURN over TLS instead.
+                          Has no effect, and exists for compatibility with older resources. JVB does not support media over TCP. Use TURN
+                          over TLS instead.
                         format: int32
                         nullable: true
                         type: integer
@@ -10718,8 +10722,9 @@ spec:
                           rule: self >= 1 && self <= 100
                       scaleUpQuantity:
                         description: |-
-                          Number of instances to add in each scale-up. A value of 0 disables load-based scale-up. Defaults to 1. Bridges
-                          instead scale in proportion to their load, unless you set a quantity, a number of periods or `gracePeriod`.
+                          Number of instances to add in each scale-up. A value of 0 disables load-based scale-up. Defaults to 1. By
+                          default, bridges scale in proportion to their load instead. They use fixed steps if you set a quantity, a number
+                          of periods or `gracePeriod`, or if `spec.groups` has an entry for them.
                         format: int32
                         nullable: true
                         type: integer
@@ -11831,8 +11836,8 @@ spec:
               nodeDrainDeadline:
                 description: |-
                   Maximum time that a shard, bridge or Jigasi drains after the controller notices that its node will be removed.
-                  Set it below the time that your platform allows. All shards on such nodes are then replaced at once. See
-                  docs/managed-kubernetes.md.
+                  Set it below the time that your platform allows. With this field, all shards on such nodes are replaced at once.
+                  See docs/managed-kubernetes.md.
                 maxLength: 20
                 nullable: true
                 type: string
@@ -11843,7 +11848,7 @@ spec:
               outside:
                 description: |-
                   Allows bridges, recorders and gateways outside the cluster to connect to every shard's Prosody. Requires
-                  `existingSecret`. See docs/machines.md.
+                  `existingSecret`. See docs/reference/machines.md.
                 nullable: true
                 properties:
                   from:
@@ -11917,9 +11922,8 @@ spec:
                 - message: write the networks of the machines in 'from', such as [10.20.0.0/16]
                   rule: has(self.from) && size(self.from) > 0
               paused:
-                description: |-
-                  Pauses reconciliation. The controller continues to update the status, but does not change any objects. Defaults
-                  to false.
+                description: Pauses reconciliation. The controller still updates the
+                  status, but changes no objects. Defaults to false.
                 type: boolean
               podTemplate:
                 description: |-
@@ -12530,8 +12534,8 @@ spec:
                     type: array
                   finalizeScriptCM:
                     description: |-
-                      ConfigMap whose `finalize.sh` key contains a script to run after each recording. The script receives the
-                      recording's directory as its argument, and is repeated until it succeeds.
+                      ConfigMap whose `finalize.sh` key contains a script that replaces the upload to `bucket`. The script receives
+                      the recording's directory, and is repeated until it succeeds. The pod is then deleted with its files.
                     properties:
                       name:
                         type: string
@@ -12707,8 +12711,8 @@ spec:
                     type: object
                   scaling:
                     description: |-
-                      Scaling rules based on the number of idle recorders, as in jitsi-autoscaler. If this field has more than a
-                      schedule of counts, `replicas` is the minimum number of recorders instead of the number of idle recorders.
+                      Scaling rules based on the number of idle recorders, as in jitsi-autoscaler. If you set anything here other than
+                      a schedule of counts, `replicas` becomes the minimum number of recorders, idle or busy.
                     nullable: true
                     properties:
                       enableAutoScale:
@@ -13646,8 +13650,8 @@ spec:
                   type: string
                 description: |-
                   Environment variables for the docker-jitsi-meet images. Each variable is passed to the components that read it,
-                  and overrides any value that the controller generates. Values are not escaped. See "Special characters" in
-                  docs/reference/controller.md.
+                  and overrides the value that the controller generates, except for the XMPP passwords. Values are not escaped.
+                  See "Special characters" in docs/reference/controller.md.
                 type: object
               visitors:
                 description: |-
@@ -14301,8 +14305,8 @@ spec:
                     type: string
                   replicas:
                     description: |-
-                      Number of web pods per shard. With `externalScaling`, this is the initial number in a new shard, and the default
-                      is 2. Defaults to 1.
+                      Number of web pods per shard. Defaults to 1. With `externalScaling`, this is only a new shard's initial number,
+                      and the default is 2.
                     format: int32
                     nullable: true
                     type: integer

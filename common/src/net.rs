@@ -3,10 +3,11 @@
 use std::{
     io,
     net::{IpAddr, Ipv4Addr, SocketAddr},
+    os::fd::BorrowedFd,
 };
 
 use rustix::io::Errno;
-use socket2::{Domain, Protocol, SockAddr, Socket, Type};
+use socket2::{Domain, Protocol, SockAddr, SockRef, Socket, Type};
 use tokio::net::{TcpListener, TcpStream};
 
 /// Length of the kernel's accept queue. It is large because all participants of a conference reconnect at once.
@@ -25,7 +26,20 @@ pub fn listen(address: SocketAddr) -> io::Result<TcpListener> {
 /// # Errors
 /// Same as [`listen`].
 pub fn listen_with(address: SocketAddr, freebind: bool) -> io::Result<TcpListener> {
-    bind_either(address, |address| bind(address, freebind))
+    bind_either(address, |address| bind(address, freebind, false))
+}
+
+/// Like [`listen_with`], but the address may overlap with those of `others`, as `0.0.0.0` does with `127.0.0.1`.
+///
+/// # Errors
+/// Same as [`listen`].
+pub fn listen_beside(address: SocketAddr, freebind: bool, others: &[BorrowedFd<'_>]) -> io::Result<TcpListener> {
+    let share = |is_shared| others.iter().try_for_each(|other| SockRef::from(other).set_reuse_port(is_shared));
+
+    share(true)?;
+    let listener = bind_either(address, |address| bind(address, freebind, !others.is_empty()));
+    share(false)?;
+    listener
 }
 
 /// Allows the socket to bind an address that this machine does not hold (`IP_FREEBIND`).
@@ -44,7 +58,7 @@ pub fn bind_either<T>(address: SocketAddr, bind: impl Fn(SocketAddr) -> io::Resu
     bind(address).or_else(|error| bind(ipv4_fallback(address, &error).ok_or(error)?))
 }
 
-fn bind(address: SocketAddr, freebind: bool) -> io::Result<TcpListener> {
+fn bind(address: SocketAddr, freebind: bool, shares_port: bool) -> io::Result<TcpListener> {
     let socket = Socket::new(Domain::for_address(address), Type::STREAM, Some(Protocol::TCP))?;
     if address.is_ipv6() && address.ip().is_unspecified() {
         socket.set_only_v6(false)?;
@@ -55,8 +69,10 @@ fn bind(address: SocketAddr, freebind: bool) -> io::Result<TcpListener> {
     socket.set_reuse_address(true)?;
     socket.set_nonblocking(true)?;
 
+    socket.set_reuse_port(shares_port)?;
     socket.bind(&SockAddr::from(address))?;
     socket.listen(BACKLOG)?;
+    socket.set_reuse_port(false)?;
     TcpListener::from_std(socket.into())
 }
 

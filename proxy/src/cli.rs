@@ -24,6 +24,8 @@ use self::ctl::{Connection, Ctl};
 pub use crate::app::Start;
 use crate::{app, upgrade};
 
+/// The admin port that `init` chooses on a machine with Jitsi, whose bridge has the default port.
+const ADMIN_PORT_BESIDE_JITSI: u16 = 9091;
 /// `EX_USAGE` of sysexits.h: the command line or the configuration is invalid, so a restart will not help.
 pub const EXIT_USAGE: u8 = 64;
 

@@ -134,7 +134,10 @@ impl Reloader {
             let advice = if !can_upgrade(&self.config, &config) {
                 "Restart the proxy for such changes; an in-place upgrade cannot apply them.".into()
             } else if self.config.upgrade.is_some() {
-                format!("'roompin-proxy upgrade --config {file}' applies such changes without closing a connection.")
+                format!(
+                    "'systemctl reload roompin-proxy', or without systemd 'roompin-proxy upgrade --config {file}', \
+                 applies such changes without closing a connection."
+                )
             } else {
                 "Restart the proxy for such changes. With upgrade.socket in the configuration, an in-place \
                  upgrade applies them without closing a connection."

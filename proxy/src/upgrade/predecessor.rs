@@ -4,7 +4,7 @@
 use std::{
     io,
     net::{Ipv4Addr, SocketAddr},
-    os::fd::OwnedFd,
+    os::fd::{AsFd, BorrowedFd, OwnedFd},
     path::Path,
     time::Duration,
 };
@@ -124,6 +124,15 @@ impl Predecessor {
 
         let listener = std::net::TcpListener::from(socket);
         Some(listener.set_nonblocking(true).and_then(|()| TcpListener::from_std(listener)))
+    }
+
+    /// Returns the old process's listeners on this port that have not been taken over.
+    pub(super) fn other_listeners(&self, role: Role, port: u16) -> impl Iterator<Item = BorrowedFd<'_>> {
+        let is_on_port = move |name: &str| name.parse::<SocketAddr>().is_ok_and(|address| address.port() == port);
+        self.sockets
+            .iter()
+            .filter(move |(its, name, _)| *its == role && is_on_port(name))
+            .map(|(.., socket)| socket.as_fd())
     }
 
     /// Returns the old process's upgrade socket.

@@ -27,7 +27,9 @@ impl Sockets {
         predecessor: &mut Option<Predecessor>,
     ) -> io::Result<TcpListener> {
         let inherited = predecessor.as_mut().and_then(|predecessor| predecessor.port(role, address));
-        let listener = inherited.unwrap_or_else(|| common::net::listen_with(address, freebind))?;
+        let outgoing: Vec<_> = predecessor.iter().flat_map(|it| it.other_listeners(role, address.port())).collect();
+        let listener = inherited.unwrap_or_else(|| common::net::listen_beside(address, freebind, &outgoing))?;
+
         self.0.push((role, address.to_string(), listener.as_fd().try_clone_to_owned()?));
         Ok(listener)
     }

@@ -69,7 +69,10 @@ def interface_addresses() -> list[str]:
 def own_address_towards(peer: str) -> str:
     """Returns the source address of this machine's connections to `peer`. No packet is sent."""
     with socket.socket(type=socket.SOCK_DGRAM) as probe:
-        probe.connect((peer, 1))
+        try:
+            probe.connect((peer, 1))
+        except OSError as error:
+            raise OSError(error.errno, error.strerror, peer) from error
         return str(probe.getsockname()[0])
 
 

@@ -144,6 +144,14 @@ class Copy(MachineTest):
         text = self.changes(received)["turnserver.conf"].text
         self.assertEqual(text, "static-auth-secret=first\nexternal-ip=192.0.2.2\n")
 
+    def test_coturn_that_is_set_up_later_gets_a_certificate(self):
+        self.write("turnserver.conf", "static-auth-secret=first")
+        with patch.object(system, "group_id", return_value=0), patch.object(system, "is_installed"):
+            received = self.copy()
+
+        with patch.object(x509, "is_self_signed", return_value=False):
+            self.assertIn("coturn/certs/meet.test.privkey.pem", self.changes(received))
+
     def test_certificate_that_lasts_longer_stays_unless_it_is_self_signed(self):
         received = self.copy()
         for days, is_self_signed, is_replaced in [(80, False, True), (99, False, False), (99, True, True)]:

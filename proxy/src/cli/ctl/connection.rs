@@ -12,6 +12,7 @@ use clap::Args;
 use proxy_config::{Admin, address::parse_listen, defaults::ADMIN_ADDRESS, secret};
 
 use super::client::{CtlError, Target};
+use crate::cli::ADMIN_PORT_BESIDE_JITSI;
 
 /// Timeout for testing whether a port of this machine belongs to a proxy.
 const PROBE_TIMEOUT: Duration = Duration::from_secs(1);
@@ -21,7 +22,8 @@ const MAX_PROBE_BYTES: u64 = 2048;
 #[derive(Args, Debug, Default)]
 pub(crate) struct Connection {
     /// Address of the admin port. Without this option, `ctl` uses the first of: the file in --config, ROOMPIN_ADMIN, a
-    /// proxy on 127.0.0.1:9090, and the default configuration file. `reload` prefers that file to port 9090.
+    /// proxy on 127.0.0.1:9090, and the default configuration file. That file takes precedence over port 9090 for `reload`,
+    /// and if it names port 9091.
     #[arg(short, long, value_name = "HOST:PORT", global = true)]
     address: Option<String>,
     /// File with the token required for changes (admin.token_file). Alternatively, set ROOMPIN_TOKEN to the token.
@@ -70,7 +72,8 @@ impl Connection {
                 let admin = Admin::load(default_file).map_err(|errors| problem = Some(errors.to_string())).ok();
                 admin.filter(|admin| {
                     let configured = reachable(admin.address);
-                    if prefer == Prefer::File || configured == default_address || !may_be_proxy(default_address) {
+                    let is_certain = configured == default_address || configured.port() == ADMIN_PORT_BESIDE_JITSI;
+                    if prefer == Prefer::File || is_certain || !may_be_proxy(default_address) {
                         return true;
                     }
                     let file = default_file.display();
@@ -188,5 +191,8 @@ mod tests {
         assert_eq!(resolve(&implicit, None), (default.to_string(), None, true), "the default address is open");
         let reload = implicit.resolve(|_| None, &file, default, Prefer::File).unwrap();
         assert_eq!(reload.address, configured.to_string());
+
+        fs::write(&file, "admin: {address: \"127.0.0.1:9091\"}").unwrap();
+        assert_eq!(resolve(&implicit, None).0, "127.0.0.1:9091", "a bridge that is starting does not respond");
     }
 }

@@ -6,6 +6,7 @@
 use std::net::{Ipv4Addr, TcpListener};
 
 use super::{Init, InitError, args::ShardArgument, files::Host};
+use crate::cli::ADMIN_PORT_BESIDE_JITSI;
 use crate::cli::DEFAULT_CONFIG;
 
 /// The number of ports that are tried for each purpose.
@@ -23,7 +24,11 @@ pub(super) struct Ports {
 impl Ports {
     /// The admin port avoids 9090 even if that is free now, because a bridge can have it.
     pub(super) fn choose() -> Self {
-        Self { listen: first_free(8480, 3) + 2, shard: first_free(8443, 1), admin: first_free(9091, 1) }
+        Self {
+            listen: first_free(8480, 3) + 2,
+            shard: first_free(8443, 1),
+            admin: first_free(ADMIN_PORT_BESIDE_JITSI, 1),
+        }
     }
 }
 

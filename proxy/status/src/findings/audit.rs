@@ -13,8 +13,8 @@ use super::{
 
 /// Grace period for a TURN server that fails, because coturn restarts at each renewal. It covers a second check.
 const RESTART_DELAY: Duration = Duration::from_secs(30);
-const TURN_CURE: &str = "Participants behind strict firewalls depend on it. Give coturn a current certificate for that \
-                         name, and restart it: docs/reference/shard-setup.md#stun-and-turn.";
+const TURN_CURE: &str = "Participants behind strict firewalls depend on it. On the machine with that address, check that \
+                         coturn runs, and that it has a current certificate for that name.";
 const TEST_FROM_OUTSIDE: &str =
     "Test it from the outside with 'openssl s_client -connect HOST:PORT -verify_hostname HOST'.";
 

@@ -194,6 +194,13 @@ async fn maintain_shards(site: &mut Site, prometheus: &Prometheus) {
     // The Debian guide reboots a machine without draining its shard.
     site.ctl("ready a").await;
     site.expect_calm(prometheus, "WARNING   a: the shard is down").await;
+
+    // A standing warning must not hide the next one.
+    assert!(site.mail().await.contains("the shard is down"));
+    assert!(!site.cluster.proxy(1).reload("nonsense: 1\n").await);
+    site.expect_calm(prometheus, "the last reload was refused").await;
+    assert!(site.mail().await.contains("the last reload was refused"));
+
     site.shards.0.prosody.process.restart();
     site.expect_calm(prometheus, "2 of 2 shards ready").await;
 

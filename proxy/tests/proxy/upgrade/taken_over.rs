@@ -4,6 +4,7 @@
 use std::net::SocketAddr;
 
 use futures_util::future::join_all;
+use tokio::net::TcpStream;
 
 use super::upgrades::{NO_HEALTH_CHECKS, UPGRADE_SOCKET, Upgrades};
 use crate::support::{Port, TestProxy, fixed, proxy::rooms, stub, until};
@@ -27,6 +28,29 @@ async fn upgrade_switches_a_listener_between_ipv4_and_dual_stack() {
     std::fs::write(proxy.file("roompin.yaml"), text).unwrap();
     upgrades.upgrade(&proxy).await;
     assert_eq!(proxy.visit("room").await, "a");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn upgrade_opens_loopback_ports_to_the_network_and_closes_them_again() {
+    let a = stub("a").await;
+    let proxy = TestProxy::start(&format!("{}{UPGRADE_SOCKET}", fixed([&a]))).await;
+    let loopback = std::fs::read_to_string(proxy.file("roompin.yaml")).unwrap();
+    let (port, admin) = (proxy.front().port(), proxy.admin().port());
+    let open = [port, admin]
+        .iter()
+        .fold(loopback.clone(), |text, it| text.replace(&format!("127.0.0.1:{it}"), &format!("0.0.0.0:{it}")));
+    let mut upgrades = Upgrades::default();
+
+    for (text, is_open) in [(open, true), (loopback, false)] {
+        std::fs::write(proxy.file("roompin.yaml"), text).unwrap();
+        upgrades.upgrade(&proxy).await;
+
+        for port in [port, admin] {
+            until("the address has changed", async || TcpStream::connect(("127.0.0.2", port)).await.is_ok() == is_open)
+                .await;
+        }
+        assert_eq!(proxy.visit("room").await, "a");
+    }
 }
 
 /// The process that is serving writes the snapshot file. If the new process did not write it immediately, a standalone

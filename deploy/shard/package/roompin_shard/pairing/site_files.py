@@ -143,7 +143,8 @@ def changes(shard: Shard, received: Entries) -> list[Change]:
 
     paths = current.keys() | wanted.keys()
     if _keeps_certificate(shard, wanted):
-        paths -= set(certificate_paths(shard))
+        # coturn has no certificate yet if TURN was set up after `join`.
+        paths -= {path for path in certificate_paths(shard) if path.exists()}
 
     differing = [path for path in sorted(paths) if (current.get(path) or files.read(path)) != wanted.get(path)]
     return [Change(path, files.read(path), wanted.get(path), _service(shard, path), True) for path in differing]
