@@ -13095,9 +13095,10 @@ spec:
                     c.name in [''jibri'', ''sip-jibri''])'
               standby:
                 description: |-
-                  Puts the shard on standby. A standby shard accepts no new conferences and is not deleted. Its current
-                  conferences continue without a deadline. If the Jitsi uses `autoscaling`, the controller sets this field on
-                  spare shards and on shards that are not needed for the current load. Defaults to false.
+                  Puts the shard on standby. A standby shard accepts no new conferences. Its conferences continue without a
+                  deadline, unless the controller drains the shard, for example to replace it. Once it is empty, a shard of a
+                  Jitsi is kept as a spare or deleted. If the Jitsi uses `autoscaling`, the controller sets this field on spare
+                  shards and on shards that are not needed for the current load. Defaults to false.
                 type: boolean
               subtitles:
                 description: Settings for live subtitles. See docs/reference/services.md.

@@ -20,7 +20,7 @@ pub struct Shard {
     pub ordinal: Option<u32>,
     /// Whether the spec requests a drain.
     pub drain: bool,
-    /// Whether the shard is on standby: it accepts no new conferences, but is not deleted.
+    /// Whether the shard is on standby: it accepts no new conferences, but is not draining.
     pub standby: bool,
     /// Region of the shard.
     pub region: Option<String>,

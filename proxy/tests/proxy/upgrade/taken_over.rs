@@ -40,7 +40,7 @@ async fn upgrade_opens_loopback_ports_to_the_network_and_closes_them_again() {
         .iter()
         .fold(loopback.clone(), |text, it| text.replace(&format!("127.0.0.1:{it}"), &format!("0.0.0.0:{it}")));
     let open = open.replace("admin: {", "admin: {token_file: token, ");
-    std::fs::write(proxy.file("token"), "a token of sufficient length").unwrap();
+    std::fs::write(proxy.file("token"), "a-token-of-sufficient-length").unwrap();
     let mut upgrades = Upgrades::default();
 
     for (text, is_open) in [(open, true), (loopback, false)] {
