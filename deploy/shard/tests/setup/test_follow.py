@@ -156,6 +156,16 @@ class Follow(PairTest):
         (self.root / ANN).unlink()
         self.assertRegex(self.sync(), "deleted there have been replaced: .*ann.dat")
 
+    def test_configuration_file_that_a_package_has_installed_is_not_an_edit(self):
+        name, default = "etc/jitsi/jicofo/logging.properties", ".level=INFO"
+        entry = f" {self.root / name} {hashlib.md5(default.encode()).hexdigest()}"
+        self.write("second", "var/lib/dpkg/status", f"Package: jicofo\nConffiles:\n{entry}\n")
+        self.write("second", name, default)
+        self.write("first", name, ".level=FINE")
+
+        self.assertNotIn("have been replaced", self.sync())
+        self.assertEqual(self.text(name), ".level=FINE")
+
     def test_script_that_an_upgrade_has_replaced_is_not_an_edit(self):
         block = "// BEGIN roompin-shard\n{}\n// END roompin-shard\n"
         self.write("first", CONFIG_JS, f"var config = {{}};\n{block.format('old')}config.own = 1;\n")

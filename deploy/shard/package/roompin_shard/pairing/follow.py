@@ -145,7 +145,7 @@ def _save_edits(shard: Shard, state: State, changes: list[Change]) -> list[Chang
             continue
 
         is_received = history.digest(site_files.shared_part(change.before)) == state.received.get(str(change.path))
-        if not is_received and own_files.digest(change.path) != own_files.packaged(shard).get(change.path):
+        if not is_received and not own_files.is_as_installed(shard, change.path):
             edited[change.path] = change.before
 
     path = link.BACKUPS / _SAVED_EDITS.format(time.time_ns())

@@ -7,6 +7,7 @@ from functools import lru_cache
 from itertools import islice
 from pathlib import Path
 
+from .. import files
 from ..formats import prosody
 from ..shard import Shard
 
@@ -30,6 +31,14 @@ def find(shard: Shard) -> dict[Path, str]:
 def packaged(shard: Shard) -> dict[Path, str]:
     """Returns the digests with which packages have installed files in the site's directories."""
     return _packaged(_directories(shard), DPKG_INFO.stat().st_mtime_ns)
+
+
+def is_as_installed(shard: Shard, path: Path) -> bool:
+    """dpkg keeps the digests of configuration files in its status file, and those of other files in `info`."""
+    current = digest(path)
+    if current == packaged(shard).get(path):
+        return True
+    return f"\n {path} {current}\n" in files.read_text(DPKG_INFO.with_name("status"))
 
 
 def digest(path: Path) -> str:
