@@ -51,6 +51,7 @@ async fn page_lists_checks_and_steps_with_failing_shards_first() {
         let mut row = shard(name, 0);
         row["check"] = json!({
             "websocket": true, "jicofo": null, "bridges": 2, "login": "<b>jwt</b>", "media": "untried", "module": false,
+            "jitsi": "1.0.9268",
             "joining": [
                 {"step": "tls", "state": null, "attempts": 0, "failures": 0},
                 {"step": "page", "state": "ok", "attempts": 41, "failures": 1},
@@ -67,7 +68,7 @@ async fn page_lists_checks_and_steps_with_failing_shards_first() {
     assert_eq!(texts(&browser, "#check-rows th").await, json!(["b", "a"]));
     assert_eq!(
         texts(&browser, "#check-rows tr:first-child [data-heading]").await,
-        json!(["OK", "not checked", "2", "<b>jwt</b>", "unconfirmed", "not connected"])
+        json!(["OK", "not checked", "2", "<b>jwt</b>", "unconfirmed", "not connected", "1.0.9268"])
     );
     assert_eq!(
         texts(&browser, "#check-rows tr:first-child .out-of-sight").await,
