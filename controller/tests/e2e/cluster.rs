@@ -18,6 +18,9 @@ pub(crate) fn command(program: &str) -> Command {
 
 pub(crate) async fn client() -> Client {
     let credentials = Kubeconfig::read_from(kubeconfig()).unwrap();
-    let config = Config::from_custom_kubeconfig(credentials, &KubeConfigOptions::default()).await.unwrap();
+    let mut config = Config::from_custom_kubeconfig(credentials, &KubeConfigOptions::default()).await.unwrap();
+
+    // A disruption budget refuses an eviction with status 429. Retrying that would delay the evictions of other pods.
+    config.default_retry = false;
     Client::try_from(config).unwrap()
 }
