@@ -84,6 +84,16 @@ export class Shard {
       "--public-host", this.address);
   }
 
+  /** Changes a constant of the page script, for the pages that load afterwards. Returns a function that restores it. */
+  setScriptConstant(name, value) {
+    const config = `/etc/jitsi/meet/${DOMAIN}-config.js`;
+    const original = this.run("grep", `^var ${name} = `, config).trim();
+    const replace = (line) => this.run("sed", "-i", `s/^var ${name} = .*/${line}/`, config);
+
+    replace(`var ${name} = ${value};`);
+    return () => replace(original);
+  }
+
   /** Runs a program on the shard. */
   run(...command) {
     return run("nsenter", ...this.namespaces, ...command);
