@@ -19,6 +19,12 @@ pub(crate) fn may_add_shard_header(status: u16) -> bool {
     status < 400
 }
 
+/// Returns whether a request that is not a WebSocket handshake is a Jitsi client's keep-alive. The proxy must not add the
+/// shard header to its response, because the client compares it with the name that the shard has given it.
+pub(crate) fn is_jitsi_keep_alive(path: &[u8]) -> bool {
+    path.ends_with(b"/xmpp-websocket")
+}
+
 /// Returns the client's request head with the proxy's `X-Forwarded-*` headers and the request ID, and without the
 /// headers in `excluded`.
 ///

@@ -10,11 +10,11 @@ use std::{
 use tokio::sync::Barrier;
 
 use super::{
-    address::{Spelling, service_url},
+    address::Spelling,
     conference::{Conference, Verdict, fresh_room, wait_until},
     session::Transport,
 };
-use crate::support::{Port, Prosody, TestProxy, haproxy, proxy::client};
+use crate::support::{Port, Prosody, TestProxy, haproxy};
 
 /// Maximum number of rooms that a test creates in order to have rooms on each shard. Placement is broken if 24 rooms
 /// all land on one of two shards.
@@ -57,10 +57,6 @@ async fn websocket_and_bosh_clients_share_a_shard_for_every_encoding() {
     for member in &conference.members {
         assert_eq!(member.state().shard_headers, [shard.as_str()], "X-Jitsi-Shard for {}", member.nick);
     }
-    // lib-jitsi-meet's keepalive sends a plain GET to the service URL and compares the response header with its current
-    // shard.
-    let url = service_url(&proxy.base(), "/xmpp-websocket", Some((&conference.room, Spelling::Twice)));
-    assert_eq!(client().get(url).send().await.expect("keepalive").headers()["x-jitsi-shard"], *shard);
 
     // Test Latin with diacritics, CJK (15 bytes per character when encoded twice), and a decomposed accent that matches
     // the other spellings only after NFKC normalisation.

@@ -203,6 +203,18 @@ async fn response_head_is_repaired_and_interim_responses_are_dropped() {
     }
 }
 
+/// Jitsi's client leaves its call if this response has another name than the shard's `config.js`.
+#[tokio::test]
+async fn shard_is_not_named_in_the_response_to_a_keep_alive_request() {
+    let shard = RawShard::responding_with("HTTP/1.1 200 OK\r\nContent-Length: 0\r\n\r\n").await;
+    for path in PATHS {
+        let client = Client::start(path, &[("s1", shard.addr)], "").await;
+        for (target, name) in [("/xmpp-websocket?room=a", ""), ("/acme/xmpp-websocket?room=a", ""), (ROOM, "s1")] {
+            assert_eq!(client.response_headers(target, ["x-jitsi-shard"]).await, [name], "{path:?} {target}");
+        }
+    }
+}
+
 #[tokio::test]
 async fn target_is_forwarded_as_sent() {
     let shard = RawShard::mirror().await;

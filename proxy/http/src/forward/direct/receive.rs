@@ -23,7 +23,7 @@ use crate::{
         context::{MAX_SMALL_MESSAGE, QUIET_TIMEOUT},
         response::{self, ResponseError, ResponseHead, ResponseOptions},
     },
-    http1::response_body::ResponseBody,
+    http1::{response_body::ResponseBody, upstream_head::is_jitsi_keep_alive},
     limits::{Reservation, TRANSFER_BYTES},
 };
 
@@ -39,13 +39,14 @@ impl Direct<'_> {
             socket_options::fix_receive_buffer(shard.tcp());
         }
 
+        let names_shard = !is_jitsi_keep_alive(self.request.url.path);
         let find_response = |read: usize, received: &mut BytesMut| {
             let options = ResponseOptions {
                 head_only: self.simple.head_only,
                 // Read the shutdown flag when the response arrives, because a BOSH long poll may have started before
                 // the shutdown.
                 close_connection: self.ctx.close_connection || *self.shutting_down.borrow(),
-                shard: self.ctx.routed.shard().map(|shard| shard.name.as_str()),
+                shard: self.ctx.routed.shard().filter(|_| names_shard).map(|shard| shard.name.as_str()),
             };
             if read == 0 { Err(ResponseError::Closed) } else { response::find(received, options) }
         };

@@ -305,6 +305,7 @@ impl ProxyHttp for PingoraHooks {
 
         if !response.headers.contains_key(SHARD_HEADER)
             && upstream_head::may_add_shard_header(response.status.as_u16())
+            && !upstream_head::is_jitsi_keep_alive(session.req_header().uri.path().as_bytes())
             && let Some(shard) = request.routed.shard()
         {
             response.insert_header(SHARD_HEADER, shard.name.as_str())?;
