@@ -47,11 +47,18 @@ fn shard_name(routed: Option<&Routed>) -> &str {
 }
 
 /// Returns the request's path for logging. If its last segment is a room name, as in a request for a meeting's page,
-/// that segment is replaced by `*`.
+/// that segment is replaced by `*`. So is the name of a pad, together with the rest of the path.
 fn path_without_room<'p>(ended: &EndedRequest<'p>) -> Cow<'p, str> {
     let path = str::from_utf8(ended.request.url.path).unwrap_or("?");
-    let (parent, last) = path.rsplit_once('/').unwrap_or(("", path));
 
+    // A pad is named after its room, and Etherpad has paths such as `/p/NAME/export/pdf`.
+    if let Some((etherpad, pad)) = path.split_once("/p/")
+        && pad.contains('/')
+    {
+        return format!("{etherpad}/p/*").into();
+    }
+
+    let (parent, last) = path.rsplit_once('/').unwrap_or(("", path));
     let ends_in_room = match ended.routed.filter(|routed| routed.service.is_none()) {
         Some(Routed { room: None, .. }) => false,
         Some(Routed { room: Some((_, name)), pin, .. }) => {

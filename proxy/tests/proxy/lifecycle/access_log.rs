@@ -13,6 +13,7 @@ async fn send_traffic(proxy: &TestProxy) {
         "/acme/Sekrit2",
         "/Sekrit1?room=Sekrit1",
         "/config.js?room=Sekrit1",
+        "/etherpad/p/Sekrit1/export/pdf",
         "/libs/app.js",
         "/about/health",
         "/_health",
@@ -37,7 +38,7 @@ async fn access_setting_selects_the_logged_requests() {
     let with = |log: &str| format!("{}log: {{{log}}}\n", fixed([&a]));
     let proxy = TestProxy::start(&with("format: json, access: all")).await;
     send_traffic(&proxy).await;
-    until("a log line for each request", async || proxy.process.log().matches(r#""message":"request""#).count() == 9)
+    until("a log line for each request", async || proxy.process.log().matches(r#""message":"request""#).count() == 10)
         .await;
     let log = proxy.process.log();
     assert_no_secrets(&log);
@@ -65,6 +66,7 @@ async fn access_setting_selects_the_logged_requests() {
         "/acme/* page another",
         "/acme/http-bind made another",
         "/config.js found Sekrit1",
+        "/etherpad/p/* none none",
         "/http-bind made Sekrit1",
         "/libs/app.js none none",
     ];
