@@ -76,6 +76,10 @@ pub(super) struct Evidence {
     /// reject this field, which makes the client reload.
     #[serde(default, skip_serializing_if = "Not::not")]
     prompted: bool,
+    /// Whether the page's script reloads it unless the new shard confirms the announced rules. This only affects
+    /// predictions, and earlier releases would reject the field.
+    #[serde(skip)]
+    verifies_rules: bool,
     recorder: bool,
     /// Whether the proxy has missed a stanza, or could not read one.
     incomplete: bool,
@@ -155,6 +159,10 @@ impl Evidence {
         (self.is_in_room() || !self.incomplete).then_some(self.is_in_room())
     }
 
+    pub(super) fn verifies_rules(&self) -> bool {
+        self.verifies_rules
+    }
+
     pub(super) fn mark_incomplete(&mut self) {
         self.incomplete = true;
     }
@@ -182,6 +190,7 @@ impl Evidence {
         self.encrypted |= text_of(presence, E2EE_ENABLED) == Some("true");
         self.recorder |= text_of(presence, "stats-id") == Some("jibri") || text_of(presence, "session_id").is_some();
         self.prompted |= presence.descendants().any(|node| node.has_tag_name((MUC, "password")) && node.has_children());
+        self.verifies_rules |= presence.children().any(|child| child.has_tag_name((SHARD_MODULE, "page")));
 
         let has_script = presence.children().any(|child| child.has_tag_name((SHARD_MODULE, "ends-share")));
         if has_script {

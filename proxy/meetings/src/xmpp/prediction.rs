@@ -55,13 +55,13 @@ impl XmppSession {
     fn obstacle(&self, (room, shard): (RoomKey, ShardId), scenario: &Scenario) -> Option<Reason> {
         let mut observer = self.observer.as_deref().map(Observer::between_messages);
 
-        if scenario.is_failure
-            && let Some(observer) = &mut observer
-        {
-            if !observer.can_resume() {
+        if let Some(observer) = &mut observer {
+            if scenario.is_failure && !observer.can_resume() {
                 return Some(Reason::NotResumable);
             }
-            resumption::require_rules(observer, &self.meetings, shard);
+            if scenario.is_failure || observer.evidence.verifies_rules() {
+                resumption::require_rules(observer, &self.meetings, shard);
+            }
         }
 
         let is_kept = |rules: &str| self.meetings.modules.would_keep_rules(room, Some(rules), &scenario.to);

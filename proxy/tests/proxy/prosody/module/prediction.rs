@@ -101,6 +101,25 @@ async fn room_without_a_record_is_predicted_to_lose_its_rules() {
 
 #[tokio::test]
 #[ignore = "needs Prosody: make test-all"]
+async fn page_with_the_script_is_predicted_to_reload_on_a_shard_without_the_module() {
+    let site = Site::with_keys([Some(KEY), None]).await;
+    let mut host = site.host("board").await;
+    let mut member = site.person(0, "member", "board").await;
+    assert_eq!(member.enter("").await, PARTICIPANT);
+
+    for person in [&mut host, &mut member] {
+        person.until_announced().await;
+        let query = "<query xmlns='http://jabber.org/protocol/disco#info'/>";
+        person.client.session.send_iq("get", &person.room, query).await.unwrap();
+    }
+    until_predicted(site.cluster.proxy(0), MOVE, json!({"continuing": 2, "rooms": 1})).await;
+
+    member.send("presence", &format!("to='{}'", member.nick()), "<page xmlns='urn:roompin:1' missing=''/>").await;
+    until_predicted(site.cluster.proxy(0), MOVE, json!({"continuing": 1, "rules": 1, "rooms": 1})).await;
+}
+
+#[tokio::test]
+#[ignore = "needs Prosody: make test-all"]
 async fn prediction_names_what_it_cannot_promise() {
     let site = Site::with_guests(|configuration| configuration).await;
     let _people = locked(&site, "board").await;
