@@ -158,7 +158,7 @@
   default: "`30s`"
   values: duration
   haproxy: "`hold obsolete`"
-  about: Time for which a shard stays usable after its Service or last pod is deleted.
+  about: Time for which a shard stays listed after its Service or last pod is deleted. Health checks still apply.
 - path: shards.kubernetes[].weight
   default: "`100`"
   values: 0 to 256
@@ -197,7 +197,7 @@
   default: any name
   values: DNS name or IP address
   haproxy: "`verifyhost`"
-  about: Name for which the shards' certificates must be valid.
+  about: Name for which the shards' certificates must be valid, unless they are themselves in `ca`.
 - path: shards.tls.sni
   default: "`name`"
   values: DNS name
@@ -234,17 +234,19 @@
   values: "`open`, `jwt`, `password`"
   choices: [open, jwt, password]
   about: >-
-    The login that is required to start a meeting. A shard that [admits users without it](meeting-check.md#the-login)
-    gets no rooms.
+    The login that the shards require to start a meeting. With `jwt` or `password`, a shard gets no rooms until the
+    proxy has [verified that it requires a login](meeting-check.md#the-login).
 - path: jitsi.guests
   values: boolean
-  about: Whether guests may join without logging in. If unset, shards may admit or refuse them.
+  about: >-
+    Whether the shards let guests join without the `jwt` or `password` login. With `false`, a shard that admits guests
+    gets no rooms. If unset, shards may admit or refuse them.
 - path: jitsi.path
   default: "`/`"
   values: URL path
   about: >-
     Path below which the shards [serve the site](meeting-check.md#sites-with-a-password-or-a-path), such as `/meet/`.
-    The checks and the shard module need it. Clients' requests are not changed.
+    The proxy adds it to its own requests, but not to `probes.http.path` or to clients' requests.
 - path: jitsi.credentials_file
   values: file
   about: >-
@@ -478,7 +480,7 @@
   default: "`65m`"
   values: duration
   haproxy: "`timeout tunnel`"
-  about: Idle timeout of TURN and passthrough connections. The default exceeds the longest TURN allocation.
+  about: Idle timeout of TURN and passthrough connections. A TURN client without media can be silent for an hour.
 
 - path: snapshot
   shape: switch
@@ -792,7 +794,7 @@
   haproxy: "`errorfile`"
   about: >-
     Body of the proxy's own 502, 503 and 504 responses. By default, a browser that finds no shard gets a page that
-    retries. The retries stop after two minutes, so that an unattended browser does not join later.
+    retries. After two minutes, that page no longer reloads by itself, so that an unattended browser does not join.
 - path: front.max_connections
   default: "`50000`"
   values: number
@@ -804,7 +806,9 @@
   default: "`off`"
   values: number, `off`
   haproxy: "`src_conn_cur`"
-  about: Maximum number of connections from one [source](configuration/front.md#limits).
+  about: >-
+    Maximum number of connections from one [source](configuration/front.md#limits). Addresses in `trusted_proxies` are
+    exempt.
 - path: front.source_requests
   default: "`off`"
   values: number, `off`
@@ -821,7 +825,7 @@
   default: "`30s`"
   values: duration
   haproxy: "`timeout queue`"
-  about: Maximum time that a request waits for a budget.
+  about: Time that a request waits for a budget. A wait for memory or buffers is extended while transfers make progress.
 - path: front.head_timeout
   default: "`10s`"
   values: duration
@@ -939,7 +943,7 @@
   default: any name
   values: DNS name or IP address
   haproxy: "`verifyhost`"
-  about: Name for which the certificates must be valid.
+  about: Name for which the certificates must be valid, unless they are themselves in `ca`.
 - path: routes[].tls.sni
   default: "`name`"
   values: DNS name
@@ -1226,8 +1230,8 @@
   choices: [room, tenant/room]
   haproxy: "`stick on`"
   about: >-
-    Format of the table's keys. `room` is the unmodified `urlp(room)`. `tenant/room` is in lower case, and
-    percent-decoded once.
+    Format of the table's keys. `room` is the unmodified `urlp(room)`. `tenant/room` is in lower case, with each `%25`
+    replaced by `%`.
 - path: haproxy.server_key
   default: "`name`"
   values: "`name`, `addr`"
