@@ -177,7 +177,8 @@ pub struct Rest {
     /// PEM file that contains the public keys for verifying tokens, such as a file mounted from a Secret.
     #[arg(long, value_name = "FILE", env = "ROOMPIN_ASAP_PUB_KEY_FILE")]
     pub asap_pub_key_file: Option<PathBuf>,
-    /// Number of seconds to cache each public key.
+    /// Number of seconds to cache each key from the key server. While that server is unreachable, a cached key is
+    /// accepted for one more hour.
     #[arg(long, value_name = "SECONDS", default_value_t = 3600, env = "ASAP_PUB_KEY_TTL",
         value_parser = clap::value_parser!(u64).range(1..=86_400))]
     pub asap_pub_key_ttl: u64,

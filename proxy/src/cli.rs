@@ -46,7 +46,7 @@ struct Cli {
 
 #[derive(Debug, Subcommand)]
 enum Command {
-    /// Ask the shards what they are, and write a configuration with which meetings survive the loss of a shard.
+    /// Inspect the shards, and write a configuration with which meetings survive the loss of a shard.
     #[command(after_help = help::INIT)]
     Init(Box<init::Init>),
     /// Run the proxy until it receives SIGTERM.
@@ -61,7 +61,7 @@ enum Command {
         #[command(flatten)]
         connection: Connection,
     },
-    /// Replace the running process with a new one, and wait for the handover.
+    /// Replace the running process with a new one, and wait for the handover. Requires upgrade.socket.
     #[command(after_help = help::MAIN)]
     Upgrade {
         #[command(flatten)]

@@ -30,10 +30,12 @@ Examples:
   roompin-controller import values.yaml --out meet.yaml
   roompin-controller import .env --out meet.yaml
 
-The values can also be part of a parent chart's values, or of a file for Argo CD, Flux, helmfile or a similar tool.
+The values can also be part of a parent chart's values, or of a file for
+Argo CD, Flux, helmfile or a similar tool.
 
-The report goes to stderr. It ends with the decisions to make, who can join, the ports to open, and the inputs that
-were not read. Review these before you apply the result.
+The report goes to stderr. It ends with the decisions to make, who can join,
+the ports to open, and the inputs that were not read. Review these before you
+apply the result.
 
 Exit codes:
   0   the result was written

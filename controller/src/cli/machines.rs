@@ -48,7 +48,8 @@ const LIST_TIMEOUT: Duration = Duration::from_secs(120);
 /// jitsi-autoscaler.
 #[derive(Args, Clone, Debug)]
 pub(crate) struct Machines {
-    /// Name of this installation, such as prod. Machines are tagged with it, and only those are ever deleted.
+    /// Name of this installation, such as prod. Machines are tagged with it, and only those are ever deleted. A group's
+    /// other machines can still receive the shutdown command.
     #[arg(long, value_name = "NAME", env = "ROOMPIN_NAME", value_parser = name)]
     pub(crate) name: String,
     /// Directory in which the groups and their machines are stored. Defaults to systemd's STATE_DIRECTORY.
@@ -71,7 +72,8 @@ pub(crate) struct Machines {
     /// Maximum number of machines in all groups together.
     #[arg(long, value_name = "NUMBER", default_value_t = 200, env = "ROOMPIN_MAX_MACHINES")]
     max_machines: usize,
-    /// Number of machines without a reporting sidecar at which a group stops launching.
+    /// Number of machines without a reporting sidecar at which a group stops launching. Machines that are still
+    /// starting do not count.
     #[arg(long, value_name = "NUMBER", default_value_t = 40, env = "MAX_THROTTLE_THRESHOLD",
         value_parser = RangedU64ValueParser::<usize>::new().range(1..))]
     max_untracked: usize,
@@ -134,7 +136,8 @@ struct Timing {
     /// which the sidecars poll.
     #[arg(long, value_name = "SECONDS", default_value_t = 300, env = "IDLE_TTL_SEC", value_parser = seconds())]
     silence_timeout: u64,
-    /// Number of seconds after the shutdown command at which a machine is deleted even if it has participants.
+    /// Number of seconds after the shutdown command at which a machine is deleted even if it has participants. A
+    /// recorder that reports that it is busy is not deleted.
     #[arg(long, value_name = "SECONDS", default_value_t = 14_400, env = "ROOMPIN_DRAIN_DEADLINE_SEC",
         value_parser = seconds())]
     drain_deadline: u64,

@@ -30,7 +30,8 @@ controller:
   # the release namespace and is granted a Role.
   clusterWide: false
   # Creates a ClusterRole that allows the controller to read nodes. The controller needs this permission to replace
-  # shards and bridges on cordoned or lost nodes.
+  # shards and bridges on cordoned or lost nodes. If this value or `clusterWide` is true, the chart also extends the
+  # built-in `view` and `edit` roles to Jitsi and JitsiShard resources.
   nodes: true
   # Creates the controller's roles and their bindings. A user who is only a namespace's `admin` may not create them. To
   # install the chart as such a user, set this value to false, and have a cluster administrator apply the CRDs and the
@@ -106,9 +107,9 @@ jitsi:
   # with one shard, and you can resize it with `kubectl scale`. If you set either value, Helm owns the `shards` field,
   # so `kubectl scale` causes a conflict at the next upgrade with Helm 4.
   shardCount: null
-  # Any other fields to set in the Jitsi resource's spec. See docs/reference/jitsi.md. Set `image.tag` to the release of
-  # Jitsi Meet that you want. Without it, a new Jitsi normally gets the tag that `Chart.yaml` names, and
-  # `helm upgrade` does not change the tag.
+  # Any other fields to set in the Jitsi resource's spec. See docs/reference/jitsi.md. Set `jitsi.spec.image.tag` to the
+  # release of Jitsi Meet that you want. Without it, a new Jitsi normally gets the tag that `Chart.yaml` names, and
+  # `helm upgrade` does not change the tag. With Argo CD or `helm template`, however, the tag follows the chart.
   spec: {}
 
 # The chart can deploy proxies for shards that you manage yourself. These values do not affect the proxies that belong

@@ -15,13 +15,15 @@ Examples:
 Signals:
   SIGHUP           reload the configuration, unless the file is invalid
   SIGUSR2          upgrade: a new process takes over the ports, and the old
-                   one keeps its tunnels
-  SIGTERM, SIGINT  shut down: report not ready, then close tunnels gradually
+                   one keeps its tunnels for up to upgrade.window
+  SIGTERM          shut down: report not ready, then close the tunnels; with
+                   a cluster section, they are closed gradually
+  SIGINT           shut down at once
 
 Exit codes:
   0   success
   64  the command line or the configuration is invalid
-  69  a configured resource is unavailable, for example a port that is in use
+  69  a resource such as a port is unavailable, or an upgrade has failed
 
 Configuration reference: docs/reference/configuration.md
 The package installs the contents of docs/ in /usr/share/doc/roompin/.";
@@ -35,7 +37,7 @@ Examples:
 
 The shards must be running. Keys are written beside the configuration. No file
 is overwritten, and an existing key is used. With --compose, the command can be
-repeated: see docs/docker-compose.md.
+repeated, and rewrites its own files: see docs/docker-compose.md.
 
 Exit codes:
   0   success

@@ -65,7 +65,7 @@ pub(super) enum Command {
     ///
     /// Exits with 0 if there is no problem, 1 if there are warnings, and 2 if a problem is critical.
     Status {
-        /// Wait up to this long for the proxy to start and for all problems to end.
+        /// Wait up to this long for the proxy to start and for all problems to end. DURATION defaults to 60s.
         #[arg(short, long, value_name = "DURATION", num_args = 0..=1, default_missing_value = "60s", value_parser = interval)]
         wait: Option<Duration>,
     },
@@ -77,7 +77,8 @@ pub(super) enum Command {
     Explain(Room),
     /// Move a room to a shard, or pin a new room there. Its participants are disconnected and reconnect to that shard.
     ///
-    /// A move interrupts recordings. Without the shard module, a room also loses its password, lobby and roles.
+    /// A move interrupts recordings and turns off end-to-end encryption. Without the shard module, a room also loses
+    /// its password, lobby and roles.
     #[command(visible_alias = "pin")]
     Move {
         #[command(flatten)]
@@ -87,8 +88,8 @@ pub(super) enum Command {
     },
     /// Remove a room's pin and close its tunnels. The next request places the room again.
     ///
-    /// A move interrupts recordings. Without the shard module, a room also loses its password, lobby and roles. If
-    /// no shard accepts new rooms, the meeting ends.
+    /// A move interrupts recordings and turns off end-to-end encryption. Without the shard module, a room also loses
+    /// its password, lobby and roles. If no shard accepts new rooms, the meeting ends.
     Unpin(Room),
     /// Drain a shard: it keeps its rooms but receives no new rooms.
     Drain {
@@ -104,12 +105,13 @@ pub(super) enum Command {
     },
     /// Mark a shard as down, which moves all its rooms to other shards.
     ///
-    /// A move interrupts recordings. Without the shard module, a room also loses its password, lobby and roles. If
-    /// no other shard can take the rooms, their meetings end.
+    /// A move interrupts recordings and turns off end-to-end encryption. Without the shard module, a room also loses
+    /// its password, lobby and roles. If no other shard can take the rooms, their meetings end.
     Down(Shard),
     /// Drain a shard, move its rooms gradually, and wait until it is empty. `ready` stops the evacuation.
     ///
-    /// A move interrupts recordings. Without the shard module, a room also loses its password, lobby and roles.
+    /// A move interrupts recordings and turns off end-to-end encryption. Without the shard module, a room also loses
+    /// its password, lobby and roles.
     Evacuate {
         /// Name of the shard.
         shard: String,
@@ -173,7 +175,8 @@ pub(super) struct Rooms {
     /// List only the rooms on this shard.
     #[arg(short, long)]
     pub(super) shard: Option<String>,
-    /// List only rooms whose name contains this text, or the room with exactly this name or key.
+    /// List only the room with exactly this name, and rooms whose key starts with this text. With admin.room_names,
+    /// part of a name also matches, if the room has a tunnel on this replica.
     #[arg(long, value_name = "TEXT")]
     pub(super) search: Option<String>,
     /// Maximum number of rooms to list. By default, all rooms are listed.

@@ -21,9 +21,9 @@ const MAX_PROBE_BYTES: u64 = 2048;
 /// Options that `ctl` and `reload` share.
 #[derive(Args, Debug, Default)]
 pub(crate) struct Connection {
-    /// Address of the admin port. Without this option, `ctl` uses the first of: the file in --config, ROOMPIN_ADMIN, a
-    /// proxy on 127.0.0.1:9090, and the default configuration file. That file takes precedence over port 9090 for `reload`,
-    /// and if it names port 9091.
+    /// Address of the admin port. Defaults to the first of: the file in --config, ROOMPIN_ADMIN, a proxy on
+    /// 127.0.0.1:9090, and the default configuration file. If the command is `reload`, or if the default file names
+    /// port 9091, that file comes before 127.0.0.1:9090.
     #[arg(short, long, value_name = "HOST:PORT", global = true)]
     address: Option<String>,
     /// File with the token required for changes (admin.token_file). Alternatively, set ROOMPIN_TOKEN to the token.
