@@ -72,12 +72,13 @@ const GROUP_GAUGES: [(&str, &str, GroupValue); 16] = [
     }),
     (
         "roompin_machines_group_undeletable",
-        "Machines that have shut down or failed and still exist, but that this process must not or cannot delete.",
+        "Machines that should be gone, but that this process must not or cannot delete. Includes the unreachable ones.",
         |one| Some(float(one.undeletable)),
     ),
     (
         "roompin_machines_group_unreachable",
-        "Undeletable machines that do not report and may be in use. They are deleted at their deadline.",
+        "Machines that stopped reporting before they received their shutdown command, and may be in use. They are \
+         normally deleted at their deadline.",
         |one| Some(float(one.unreachable)),
     ),
     ("roompin_machines_group_not_joined", "Bridges that have not joined all of their shards.", |one| {

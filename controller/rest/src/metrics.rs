@@ -266,7 +266,7 @@ impl Autoscaler {
                 &["group", "period"],
             ),
             stats: counter(registry, "autoscaler_stats_handled", "Requests from sidecars."),
-            stats_errors: counter(registry, "autoscaler_stats_errors", "Failed sidecar requests."),
+            stats_errors: counter(registry, "autoscaler_stats_errors", "Sidecar reports that could not be stored."),
             requests: counters(
                 registry,
                 "http_server_requests_total",

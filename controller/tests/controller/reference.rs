@@ -38,8 +38,8 @@ const METRIC_GROUPS: &[metrics::Group] = &[
     ("REST API", "", &["roompin_controller_rest_", "roompin_controller_sidecar_", "roompin_controller_webhooks_"]),
     (
         "Machines",
-        "[`roompin-controller machines`](machines.md) exports these metrics, those of the REST API, \
-        `roompin_controller_warnings_total`, and the gauges of groups with the group's name as `shard`.",
+        "[`roompin-controller machines`](machines.md) exports these metrics, those of the REST API (without \
+        webhooks), `roompin_controller_warnings_total`, and the gauges of groups with the group's name as `shard`.",
         &["roompin_machines_"],
     ),
     (

@@ -178,7 +178,7 @@ impl Metrics {
         let refusals = reg::counters(
             to,
             "roompin_front_refusals_total",
-            "Connections and requests rejected by the proxy itself, by reason.",
+            "Connections and requests that the proxy rejected, or that failed at a shard or route, by reason.",
             &["reason"],
         );
         let reloads = reg::counters(

@@ -23,7 +23,12 @@ const METRIC_GROUPS: &[metrics::Group] = &[
         "These metrics have values if the configuration has a `cluster` section.",
         &["roompin_claim", "roompin_conflicts", "roompin_heal_", "roompin_members", "roompin_mesh_", "roompin_repair_"],
     ),
-    ("Media router", "These metrics exist if the configuration has a `media` section.", &["roompin_media_"]),
+    (
+        "Media router",
+        "Except for `roompin_media_loss_moves_total`, these metrics exist only if the configuration has a `media` \
+         section.",
+        &["roompin_media_"],
+    ),
     ("HAProxy peers", "These metrics have values if the configuration has a `haproxy` section.", &["roompin_haproxy_"]),
     (
         "Proxy process",

@@ -37,7 +37,10 @@ impl ObservedMetrics {
                 "roompin_controller_shard_highest_stress",
                 "Stress level of the shard's most loaded bridge. Bridges of a DaemonSet are excluded.",
             ),
-            ("roompin_controller_shard_waiting_recordings", "Finished recordings that could not be stored yet."),
+            (
+                "roompin_controller_shard_waiting_recordings",
+                "Recordings that could not be stored yet, including those on an unreachable node or a failed recorder.",
+            ),
             ("roompin_controller_shard_bucket_unusable", "1 if an idle recorder cannot upload to its bucket."),
         ];
 

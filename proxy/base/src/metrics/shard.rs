@@ -254,7 +254,8 @@ impl ShardFamilies {
             requests: counters(
                 to,
                 "roompin_requests_total",
-                "Requests sent to the shard, by outcome: the response's status class, or the reason for no response.",
+                "Requests for the shard, by outcome: the response's status class, or the reason for no response. Each \
+                 failed connection attempt also counts, as connect_failed.",
                 &["shard", "outcome"],
             ),
             tunnels: counters(
@@ -335,7 +336,8 @@ impl ShardFamilies {
             present: gauges(
                 to,
                 "roompin_shard_present",
-                "1 if discovery lists the shard, or 0 if it is kept only for the hold-down period or a restored pin.",
+                "1 if discovery lists the shard, or 0 if it is kept for another reason, such as the hold-down period, \
+                 its calls or a restored pin.",
                 &["shard"],
             ),
             state: gauges(

@@ -31,7 +31,8 @@ impl ModuleMetrics {
             refused: reg::counter(
                 to,
                 "roompin_module_records_refused_total",
-                "Records that were not stored, because they exceed shard_module.memory or the size limit.",
+                "Records of meetings that were not stored, because they are too large or do not fit into \
+                 shard_module.memory. New meetings can fill only three quarters of it.",
             ),
         }
     }
