@@ -52,8 +52,8 @@ pub struct AutoscalingSpec {
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, KubeSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct AutoscalingStatus {
-    /// Mean load of the shards that accept conferences, where 1 is the target load. Absent if too few shards report
-    /// their load.
+    /// Load of all shards divided by the number that accept conferences, where 1 is the target load. Absent if no shard
+    /// reports its load.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub stress: Option<String>,
 
@@ -69,7 +69,7 @@ pub struct AutoscalingStatus {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub last_change: Option<String>,
 
-    /// Time (RFC 3339) at which the current `scaling.gracePeriod` ends. Load-based scaling is paused until then.
+    /// Time (RFC 3339) at which the current `scaling.gracePeriod` ends.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub grace_until: Option<String>,
 

@@ -35,8 +35,8 @@ pub struct PodSettings {
     #[x_kube(validation = Rule::new("self in ['Always', 'IfNotPresent', 'Never']").message("write 'Always', 'IfNotPresent' or 'Never'"))]
     pub image_pull_policy: Option<String>,
 
-    /// Resource requests and limits for the main container. Setting this field replaces the component's default
-    /// requests. There are no default limits.
+    /// Resource requests and limits for the main container. Setting this field replaces the default CPU and memory
+    /// requests, even those that you omit. There are no default limits.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(schema_with = "schema::compact::<ResourceRequirements>")]
     pub resources: Option<ResourceRequirements>,
@@ -71,7 +71,8 @@ pub struct PodSettings {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub priority_class_name: Option<String>,
 
-    /// Name of the pods' ServiceAccount. A shard's components do not need a ServiceAccount.
+    /// Name of the pods' ServiceAccount. A shard's components do not need one. For proxies and media routers, bind your
+    /// account to the Role `NAME-proxy` or `NAME-media`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub service_account_name: Option<ObjectName>,
 
@@ -149,11 +150,12 @@ pub struct RecorderSpec {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub scaling: Option<ScalingSpec>,
 
-    /// Maximum time that a terminating recorder may take to finish its recording. Defaults to `6h`.
+    /// Maximum time that a terminating recorder may take to finish and store its recording. Defaults to `6h`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub recording_deadline: Option<TimeText>,
 
-    /// S3 bucket that finished recordings are uploaded to.
+    /// S3 bucket that finished recordings are uploaded to. Without this field or `finalizeScriptCM`, a recording waits
+    /// in its pod for 24 hours, and is then deleted with the pod.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub bucket: Option<BucketSpec>,
 
@@ -225,7 +227,9 @@ pub struct WebSpec {
     #[schemars(schema_with = "schema::compact::<LocalObjectReference>")]
     pub custom_body: Option<LocalObjectReference>,
 
-    /// ConfigMap with a `custom-close.html` key, whose content replaces the page shown after a conference.
+    /// ConfigMap with a `custom-close.html` key, whose content replaces `static/close3.html`. That page is shown after
+    /// a conference only if `enableClosePage` is true in `config.js` and `SHOW_PROMOTIONAL_CLOSE_PAGE` is true in
+    /// `interface_config.js`.
     #[serde(default, rename = "customCloseConfigCM", skip_serializing_if = "Option::is_none")]
     #[schemars(schema_with = "schema::compact::<LocalObjectReference>")]
     pub custom_close: Option<LocalObjectReference>,
@@ -276,7 +280,7 @@ pub struct JigasiSpec {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub scaling: Option<ScalingSpec>,
 
-    /// Maximum time that a terminating Jigasi pod waits for its calls to end. Defaults to `4h`.
+    /// Maximum time that a draining or terminating Jigasi pod waits for its calls to end. Defaults to `4h`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub graceful_shutdown_timeout: Option<TimeText>,
 

@@ -100,8 +100,8 @@ pub struct IngressSpec {
     #[schemars(length(max = 64))]
     pub hosts: Vec<HostName>,
 
-    /// Additional annotations for the Ingress. They are merged with the built-in annotations, which set long timeouts
-    /// for WebSockets.
+    /// Additional annotations for the Ingress. They are merged with the built-in annotations, which set long WebSocket
+    /// timeouts for ingress-nginx.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     #[schemars(schema_with = "schema::string_map")]
     pub annotations: BTreeMap<String, String>,
@@ -163,8 +163,9 @@ pub struct NetworkPolicySpec {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub enabled: Option<bool>,
 
-    /// NetworkPolicy peers that are allowed to scrape metrics. Defaults to pods labelled
-    /// `app.kubernetes.io/name: prometheus` in any namespace.
+    /// NetworkPolicy peers that are allowed to scrape metrics if `metrics` is true. They can also reach the control
+    /// APIs of the bridges and Jicofo, which use the same ports. Defaults to pods labelled `app.kubernetes.io/name:
+    /// prometheus` in any namespace.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(schema_with = "schema::compact::<Vec<NetworkPolicyPeer>>")]
     pub metrics_from: Vec<NetworkPolicyPeer>,

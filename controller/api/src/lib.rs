@@ -421,7 +421,8 @@ pub struct ReconcileSettings {
     pub suspend: bool,
 
     /// Applies changes to Prosody and Jicofo immediately, which interrupts running conferences. If false, the
-    /// controller applies such changes by draining and replacing the shards one at a time. Defaults to false.
+    /// controller applies such changes by draining and replacing the shards one at a time. A standalone shard waits
+    /// until it has no conferences. Defaults to false.
     #[serde(default, skip_serializing_if = "schema::is_false")]
     pub disable_graceful_upgrade: bool,
 

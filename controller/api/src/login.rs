@@ -45,11 +45,11 @@ pub struct JwtSpec {
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub accepted_issuers: Vec<String>,
 
-    /// Accepted values of the `aud` claim.
+    /// Accepted values of the `aud` claim. If unset, any audience is accepted.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub accepted_audiences: Vec<String>,
 
-    /// Allows participants to connect without a token. Defaults to false.
+    /// Allows anyone to join and start conferences without a token. Defaults to false.
     #[serde(default, skip_serializing_if = "schema::is_false")]
     pub allow_empty: bool,
 

@@ -95,19 +95,19 @@ pub struct ScalingSpec {
     pub scale_period: Option<TimeText>,
 
     /// Number of consecutive evaluation periods in which the `scaleUpThreshold` condition must be met to trigger a
-    /// scale-up. Defaults to 2.
+    /// scale-up. Defaults to 2. Applies to bridges only if they use fixed steps (see `scaleUpQuantity`).
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[x_kube(validation = schema::within("a number", 1..=100))]
     pub scale_up_periods_count: Option<i32>,
 
     /// Number of consecutive evaluation periods in which the `scaleDownThreshold` condition must be met to trigger a
-    /// scale-down. Defaults to 4.
+    /// scale-down. Defaults to 4. Bridges that scale in proportion to their load wait for 20 periods.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[x_kube(validation = schema::within("a number", 1..=100))]
     pub scale_down_periods_count: Option<i32>,
 
-    /// Cooldown period after a change to the desired count. Load-based scaling is paused during this period. Defaults
-    /// to `8m`.
+    /// Cooldown period after a change to the desired count. Load-based scaling is paused, except that bridges and
+    /// recorders with default settings still scale up, and a load spike still activates spare shards. Defaults to `8m`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub grace_period: Option<TimeText>,
 
@@ -387,7 +387,7 @@ pub struct GroupStatus {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub base: Option<i32>,
 
-    /// Time (RFC 3339) at which the current `scaling.gracePeriod` ends. Load-based scaling is paused until then.
+    /// Time (RFC 3339) at which the current `scaling.gracePeriod` ends.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub grace_until: Option<String>,
 

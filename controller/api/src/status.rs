@@ -139,8 +139,8 @@ pub struct JitsiStatus {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub proxies: Option<Counts>,
 
-    /// Number of visitors that one conference can have: `visitors.nodes` times `visitors.perNode`. More shards do not
-    /// raise this number, because a conference never spans shards.
+    /// Number of visitors per conference that the visitor nodes are sized for: `visitors.nodes` times
+    /// `visitors.perNode`. More shards do not raise this number, because a conference never spans shards.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub visitor_capacity: Option<i64>,
 
@@ -251,8 +251,8 @@ pub struct ShardStatus {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub visitor_nodes: Option<Counts>,
 
-    /// Number of visitors that one conference can have: `visitors.nodes` times `visitors.perNode`. More shards do not
-    /// raise this number, because a conference never spans shards.
+    /// Number of visitors per conference that the visitor nodes are sized for: `visitors.nodes` times
+    /// `visitors.perNode`. More shards do not raise this number, because a conference never spans shards.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub visitor_capacity: Option<i64>,
 
@@ -281,7 +281,7 @@ pub struct ShardStatus {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub drain_deadline_at: Option<Time>,
 
-    /// Time at which the shard became empty.
+    /// Time at which a draining shard became empty.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub empty_since: Option<Time>,
 

@@ -42,8 +42,8 @@ pub struct ShardTemplate {
     pub image_pull_secrets: Vec<LocalObjectReference>,
 
     /// Environment variables for the docker-jitsi-meet images. Each variable is passed to the components that read it,
-    /// and overrides the value that the controller generates, except for the XMPP passwords. Values are not escaped.
-    /// See "Special characters" in docs/reference/controller.md.
+    /// and overrides the value that the controller generates, except for values from Secrets, such as the XMPP
+    /// passwords. Values are not escaped. See "Special characters" in docs/reference/controller.md.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     #[schemars(schema_with = "schema::string_map")]
     pub variables: BTreeMap<String, String>,
@@ -81,8 +81,9 @@ pub struct ShardTemplate {
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub trusted_proxies: Vec<String>,
 
-    /// Settings for each shard's bridges (JVB). By default, each bridge requests 500m CPU and 2Gi memory. The JVM heap
-    /// size is derived from the memory settings in `resources`, unless you set the `VIDEOBRIDGE_MAX_MEMORY` variable.
+    /// Settings for each shard's bridges (JVB). By default, each bridge requests 500m CPU and 2Gi memory. Setting
+    /// `resources` replaces both requests. The JVM heap size is derived from the memory settings in `resources`, unless
+    /// you set the `VIDEOBRIDGE_MAX_MEMORY` variable.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub jvb: Option<BridgeSpec>,
 
@@ -91,11 +92,13 @@ pub struct ShardTemplate {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub media: Option<MediaSpec>,
 
-    /// Settings for each shard's recorders (Jibri). By default, each recorder requests 1 CPU and 2Gi memory.
+    /// Settings for each shard's recorders (Jibri). By default, each recorder requests 1 CPU, 2Gi memory and 4Gi
+    /// ephemeral storage. Setting `resources` replaces both the CPU and the memory request.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub jibri: Option<RecorderSpec>,
 
-    /// Settings for the recorders that dial out over SIP. The defaults are the same as for `jibri`.
+    /// Settings for the recorders that dial out over SIP. The defaults are the same as for `jibri`, but without the
+    /// storage request.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub sip_jibri: Option<RecorderSpec>,
 

@@ -55,7 +55,7 @@ pub struct TurnServerSpec {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub image: Option<String>,
 
-    /// Resource requests and limits for the coturn container. By default, the container requests 100m CPU and 128Mi
+    /// Resource requests and limits for the coturn container. They replace the default requests of 100m CPU and 128Mi
     /// memory. The other pod settings come from `media`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(schema_with = "schema::compact::<ResourceRequirements>")]

@@ -32,7 +32,8 @@ pub struct VisitorsSpec {
     #[x_kube(validation = schema::within("a number of nodes", 1..=32))]
     pub nodes: Option<i32>,
 
-    /// Number of participants that a conference must have before newcomers join as visitors. Defaults to 50.
+    /// Number of participants that a conference must have before newcomers join as visitors. While it has visitors, all
+    /// newcomers do. Defaults to 50.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[x_kube(validation = schema::within("a number of participants", 1..=10_000))]
     pub after: Option<i32>,

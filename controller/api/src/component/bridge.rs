@@ -26,10 +26,10 @@ pub struct BridgeSpec {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub ports: Option<BridgePorts>,
 
-    /// Specifies how clients' media reaches the bridges. With `hostPort`, each bridge uses the port in `ports.udp` on
-    /// its node. With `loadBalancer`, all bridges share one public address, and each bridge has its own port. With
-    /// `router`, all bridges share one address and one port. With `nodePort`, each bridge has its own Service. With
-    /// `podIP`, clients connect directly to the pods, which must be reachable from outside the cluster. See
+    /// Specifies how clients' media reaches the bridges. With `hostPort`, each bridge uses a port of its node, starting
+    /// at `ports.udp`. With `loadBalancer`, all bridges share one public address, and each bridge has its own port.
+    /// With `router`, all bridges share one address and one port. With `nodePort`, each bridge has its own Service.
+    /// With `podIP`, clients connect directly to the pods, which must be reachable from outside the cluster. See
     /// docs/media.md. Defaults to `hostPort`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(schema_with = "schema::optional_enum::<ExposureType>")]
@@ -66,7 +66,8 @@ pub struct BridgeSpec {
     /// Specifies when Jicofo moves participants from a draining or deleted bridge to other bridges: `never`,
     /// `atDeadline` (when `gracefulShutdownTimeout` expires) or `atOnce` (when the drain starts). Moving a participant
     /// briefly interrupts their audio and video. Even with `never`, participants move at `nodeDrainDeadline`, and at
-    /// the deadline of an autoscaled bridge's scale-down. Defaults to `never`.
+    /// the deadline of an autoscaled bridge's scale-down. The `daemonset` strategy ignores this field. Defaults to
+    /// `never`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(schema_with = "schema::optional_enum::<MoveEndpoints>")]
     pub move_endpoints: Option<MoveEndpoints>,
