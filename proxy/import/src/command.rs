@@ -125,15 +125,16 @@ fn convert(args: &Import, out: &mut impl Write, err: &mut impl Write) -> Result<
         });
     };
 
-    match &args.out {
+    let written = match &args.out {
         Some(path) => {
             let created = fs::OpenOptions::new().write(true).create_new(true).open(path);
-            if let Err(error) = created.and_then(|mut file| file.write_all(yaml.as_bytes())) {
-                let _ = writeln!(err, "{}", with_path(path, error));
-                return Ok(ExitCode::from(EXIT_CANTCREAT));
-            }
+            created.and_then(|mut file| file.write_all(yaml.as_bytes())).map_err(|error| with_path(path, error))
         }
-        None => drop(out.write_all(yaml.as_bytes())),
+        None => out.write_all(yaml.as_bytes()).map_err(|error| format!("stdout: {error}")),
+    };
+    if let Err(message) = written {
+        let _ = writeln!(err, "{message}");
+        return Ok(ExitCode::from(EXIT_CANTCREAT));
     }
 
     if let Ok(mut loaded) = Config::parse(&yaml, &output_path) {

@@ -216,3 +216,15 @@ fn two_jitsis_never_share_shards() {
         assert!(notes.iter().any(explains), "{notes:#?}");
     }
 }
+
+#[test]
+fn result_that_cannot_be_printed_is_an_error() {
+    let directory = tempfile::tempdir().unwrap();
+    let file = directory.path().join("haproxy.cfg");
+    fs::write(&file, "listen jitsi\nmode http\nbind :80\nbalance url_param room\nserver a 192.0.2.1:80\n").unwrap();
+
+    let cli = Cli::parse_from(["import", file.to_str().unwrap()]);
+    let (mut full_disk, mut err) = (&mut [0; 10][..], Vec::new());
+    assert_eq!(command::run(&cli.import, &mut full_disk, &mut err), Ok(73.into()));
+    assert!(String::from_utf8(err).unwrap().contains("stdout: "));
+}
