@@ -168,11 +168,11 @@ impl Metrics {
                 "Shards by phase, as last observed by the leader.",
                 &["phase"],
             ),
-            draining: gauge(&registry, "roompin_controller_drains", "Shards that are draining or drained."),
+            draining: gauge(&registry, "roompin_controller_drains", "Shards that are draining."),
             oldest_drain: float_gauge(
                 &registry,
                 "roompin_controller_oldest_drain_start_timestamp_seconds",
-                "Earliest drain start of any draining or drained shard, as a Unix timestamp, or 0 if there is none.",
+                "Start time of the oldest shard drain in progress, as a Unix timestamp, or 0 if no shard is draining.",
             ),
             next_deadline: float_gauge(
                 &registry,

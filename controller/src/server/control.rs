@@ -261,11 +261,12 @@ fn shard_sample(object: &DeserializeGuard<JitsiShard>) -> Option<ShardSample> {
     // and is not draining.
     let disappearing = shard.metadata.deletion_timestamp.is_some() && status.phase != Some(Phase::Draining);
 
-    // A finished drain is not overdue, even if the shard is kept afterwards.
-    let deadline = if status.phase == Some(Phase::Drained) { None } else { status.drain_deadline_at };
+    // A shard that is kept after its drain is neither draining nor overdue.
+    let is_drained = status.phase == Some(Phase::Drained);
+    let (start, deadline) = if is_drained { (None, None) } else { (status.drain_started_at, status.drain_deadline_at) };
     (!disappearing).then(|| ShardSample {
         phase: status.phase.unwrap_or_default(),
-        draining_since: status.drain_started_at.map(|time| time.0.as_second()),
+        draining_since: start.map(|time| time.0.as_second()),
         drain_deadline: deadline.map(|time| time.0.as_second()),
     })
 }
@@ -336,13 +337,15 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_an_unfinished_drain_has_a_deadline() {
-        for (phase, deadline) in [("Draining", Some(60)), ("Drained", None)] {
-            let status = serde_json::json!({"phase": phase, "drainDeadlineAt": "1970-01-01T00:01:00Z"});
+    fn only_an_unfinished_drain_has_a_start_and_a_deadline() {
+        for (phase, times) in [("Draining", (Some(1), Some(60))), ("Drained", (None, None))] {
+            let status = serde_json::json!({
+                "phase": phase, "drainStartedAt": "1970-01-01T00:00:01Z", "drainDeadlineAt": "1970-01-01T00:01:00Z"
+            });
             let shard = serde_json::json!({"metadata": {}, "spec": {"domain": "m.org"}, "status": status});
 
             let sample = shard_sample(&serde_json::from_value(shard).unwrap()).unwrap();
-            assert_eq!(sample.drain_deadline, deadline, "{phase}");
+            assert_eq!((sample.draining_since, sample.drain_deadline), times, "{phase}");
         }
     }
 

@@ -4,10 +4,20 @@ use std::collections::HashMap;
 
 use prometheus::proto::{Metric, MetricFamily, MetricType};
 
-/// Refusal reasons that produce a 4xx response. `too_many_connections` gets no response, and all others produce a 5xx.
-const CLIENT_ERRORS: [&str; 7] =
-    ["head_too_large", "bad_request", "plain_http", "name_too_long", "upgrade_with_body", "banned", "denied"];
-const NO_RESPONSE: &str = "too_many_connections";
+/// Refusal reasons that produce a 4xx response. All others produce a 5xx, unless they are in [`NO_RESPONSE`].
+const CLIENT_ERRORS: [&str; 9] = [
+    "head_too_large",
+    "body_too_large",
+    "bad_request",
+    "plain_http",
+    "name_too_long",
+    "upgrade_with_body",
+    "banned",
+    "denied",
+    "misdirected",
+];
+/// Refusal reasons for connections that are closed before their first request.
+const NO_RESPONSE: [&str; 4] = ["too_many_connections", "source_connections", "proxy_header", "proxy_untrusted"];
 /// Refusal reasons for requests that were already sent to a shard, and are therefore also in the per-shard counters.
 const SENT_TO_SHARD: [&str; 3] = ["unreachable", "shard_timeout", "shard_broken"];
 
@@ -94,7 +104,7 @@ impl<'a> Gathered<'a> {
             let reason = label_of(metric, "reason").unwrap_or_default();
             match code {
                 "4xx" => CLIENT_ERRORS.contains(&reason),
-                "5xx" => !CLIENT_ERRORS.contains(&reason) && reason != NO_RESPONSE,
+                "5xx" => !CLIENT_ERRORS.contains(&reason) && !NO_RESPONSE.contains(&reason),
                 _ => false,
             }
         });
@@ -105,7 +115,7 @@ impl<'a> Gathered<'a> {
     pub(super) fn requests(&self) -> f64 {
         let never_sent = self.all("roompin_front_refusals_total").filter(|(metric, _)| {
             let reason = label_of(metric, "reason").unwrap_or_default();
-            reason != NO_RESPONSE && !SENT_TO_SHARD.contains(&reason)
+            !NO_RESPONSE.contains(&reason) && !SENT_TO_SHARD.contains(&reason)
         });
         self.sessions(&[]) + never_sent.map(|(_, value)| value).sum::<f64>()
     }

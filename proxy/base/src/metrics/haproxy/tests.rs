@@ -26,7 +26,14 @@ fn exposition() -> String {
     counters(
         "roompin_front_refusals_total",
         &["reason"],
-        &[(&["bad_request"], 5), (&["table_full"], 6), (&["unreachable"], 2), (&["too_many_connections"], 9)],
+        &[
+            (&["bad_request"], 5),
+            (&["table_full"], 6),
+            (&["unreachable"], 2),
+            (&["too_many_connections"], 9),
+            (&["body_too_large"], 100),
+            (&["source_connections"], 1000),
+        ],
     );
     counters("roompin_pins_moved_away_total", &["from"], &[(&["a"], 4)]);
     let gauges = |name: &str, labels: &[&str], values: &[(&[&str], i64)]| {
