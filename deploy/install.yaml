@@ -437,7 +437,8 @@ spec:
               disableGracefulUpgrade:
                 description: |-
                   Applies changes to Prosody and Jicofo immediately, which interrupts running conferences. If false, the
-                  controller applies such changes by draining and replacing the shards one at a time. Defaults to false.
+                  controller applies such changes by draining and replacing the shards one at a time. A standalone shard waits
+                  until it has no conferences. Defaults to false.
                 type: boolean
               domain:
                 description: |-
@@ -971,8 +972,8 @@ spec:
                     additionalProperties:
                       type: string
                     description: |-
-                      Additional annotations for the Ingress. They are merged with the built-in annotations, which set long timeouts
-                      for WebSockets.
+                      Additional annotations for the Ingress. They are merged with the built-in annotations, which set long WebSocket
+                      timeouts for ingress-nginx.
                     type: object
                   className:
                     description: Name of the IngressClass. If unset, the cluster's
@@ -1008,8 +1009,9 @@ spec:
                       rule: self.matches('^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$')
                 type: object
               jibri:
-                description: Settings for each shard's recorders (Jibri). By default,
-                  each recorder requests 1 CPU and 2Gi memory.
+                description: |-
+                  Settings for each shard's recorders (Jibri). By default, each recorder requests 1 CPU, 2Gi memory and 4Gi
+                  ephemeral storage. Setting `resources` replaces both the CPU and the memory request.
                 nullable: true
                 properties:
                   affinity:
@@ -1017,7 +1019,9 @@ spec:
                     type: object
                     x-kubernetes-preserve-unknown-fields: true
                   bucket:
-                    description: S3 bucket that finished recordings are uploaded to.
+                    description: |-
+                      S3 bucket that finished recordings are uploaded to. Without this field or `finalizeScriptCM`, a recording waits
+                      in its pod for 24 hours, and is then deleted with the pod.
                     nullable: true
                     properties:
                       host:
@@ -1280,7 +1284,7 @@ spec:
                     type: string
                   recordingDeadline:
                     description: Maximum time that a terminating recorder may take
-                      to finish its recording. Defaults to `6h`.
+                      to finish and store its recording. Defaults to `6h`.
                     maxLength: 20
                     nullable: true
                     type: string
@@ -2166,8 +2170,8 @@ spec:
                       type: object
                     type: array
                   gracefulShutdownTimeout:
-                    description: Maximum time that a terminating Jigasi pod waits
-                      for its calls to end. Defaults to `4h`.
+                    description: Maximum time that a draining or terminating Jigasi
+                      pod waits for its calls to end. Defaults to `4h`.
                     maxLength: 20
                     nullable: true
                     type: string
@@ -2741,8 +2745,9 @@ spec:
                     c.name in [''jigasi''])'
               jvb:
                 description: |-
-                  Settings for each shard's bridges (JVB). By default, each bridge requests 500m CPU and 2Gi memory. The JVM heap
-                  size is derived from the memory settings in `resources`, unless you set the `VIDEOBRIDGE_MAX_MEMORY` variable.
+                  Settings for each shard's bridges (JVB). By default, each bridge requests 500m CPU and 2Gi memory. Setting
+                  `resources` replaces both requests. The JVM heap size is derived from the memory settings in `resources`, unless
+                  you set the `VIDEOBRIDGE_MAX_MEMORY` variable.
                 nullable: true
                 properties:
                   advertiseIPs:
@@ -2855,10 +2860,10 @@ spec:
                     type: array
                   exposure:
                     description: |-
-                      Specifies how clients' media reaches the bridges. With `hostPort`, each bridge uses the port in `ports.udp` on
-                      its node. With `loadBalancer`, all bridges share one public address, and each bridge has its own port. With
-                      `router`, all bridges share one address and one port. With `nodePort`, each bridge has its own Service. With
-                      `podIP`, clients connect directly to the pods, which must be reachable from outside the cluster. See
+                      Specifies how clients' media reaches the bridges. With `hostPort`, each bridge uses a port of its node, starting
+                      at `ports.udp`. With `loadBalancer`, all bridges share one public address, and each bridge has its own port.
+                      With `router`, all bridges share one address and one port. With `nodePort`, each bridge has its own Service.
+                      With `podIP`, clients connect directly to the pods, which must be reachable from outside the cluster. See
                       docs/media.md. Defaults to `hostPort`.
                     enum:
                     - hostPort
@@ -2919,7 +2924,8 @@ spec:
                       Specifies when Jicofo moves participants from a draining or deleted bridge to other bridges: `never`,
                       `atDeadline` (when `gracefulShutdownTimeout` expires) or `atOnce` (when the drain starts). Moving a participant
                       briefly interrupts their audio and video. Even with `never`, participants move at `nodeDrainDeadline`, and at
-                      the deadline of an autoscaled bridge's scale-down. Defaults to `never`.
+                      the deadline of an autoscaled bridge's scale-down. The `daemonset` strategy ignores this field. Defaults to
+                      `never`.
                     enum:
                     - never
                     - atDeadline
@@ -3051,8 +3057,8 @@ spec:
                     type: string
                   resources:
                     description: |-
-                      Resource requests and limits for the main container. Setting this field replaces the component's default
-                      requests. There are no default limits.
+                      Resource requests and limits for the main container. Setting this field replaces the default CPU and memory
+                      requests, even those that you omit. There are no default limits.
                     properties:
                       claims:
                         items:
@@ -3102,8 +3108,8 @@ spec:
                         type: boolean
                       gracePeriod:
                         description: |-
-                          Cooldown period after a change to the desired count. Load-based scaling is paused during this period. Defaults
-                          to `8m`.
+                          Cooldown period after a change to the desired count. Load-based scaling is paused, except that bridges and
+                          recorders with default settings still scale up, and a load spike still activates spare shards. Defaults to `8m`.
                         maxLength: 20
                         nullable: true
                         type: string
@@ -3126,7 +3132,7 @@ spec:
                       scaleDownPeriodsCount:
                         description: |-
                           Number of consecutive evaluation periods in which the `scaleDownThreshold` condition must be met to trigger a
-                          scale-down. Defaults to 4.
+                          scale-down. Defaults to 4. Bridges that scale in proportion to their load wait for 20 periods.
                         format: int32
                         nullable: true
                         type: integer
@@ -3165,7 +3171,7 @@ spec:
                       scaleUpPeriodsCount:
                         description: |-
                           Number of consecutive evaluation periods in which the `scaleUpThreshold` condition must be met to trigger a
-                          scale-up. Defaults to 2.
+                          scale-up. Defaults to 2. Applies to bridges only if they use fixed steps (see `scaleUpQuantity`).
                         format: int32
                         nullable: true
                         type: integer
@@ -3407,8 +3413,9 @@ spec:
                         type: string
                     type: object
                   serviceAccountName:
-                    description: Name of the pods' ServiceAccount. A shard's components
-                      do not need a ServiceAccount.
+                    description: |-
+                      Name of the pods' ServiceAccount. A shard's components do not need one. For proxies and media routers, bind your
+                      account to the Role `NAME-proxy` or `NAME-media`.
                     maxLength: 253
                     nullable: true
                     type: string
@@ -3593,7 +3600,8 @@ spec:
                 nullable: true
                 properties:
                   acceptedAudiences:
-                    description: Accepted values of the `aud` claim.
+                    description: Accepted values of the `aud` claim. If unset, any
+                      audience is accepted.
                     items:
                       type: string
                     type: array
@@ -3603,8 +3611,8 @@ spec:
                       type: string
                     type: array
                   allowEmpty:
-                    description: Allows participants to connect without a token. Defaults
-                      to false.
+                    description: Allows anyone to join and start conferences without
+                      a token. Defaults to false.
                     type: boolean
                   appId:
                     description: Application ID. A token's `iss` claim must match
@@ -4221,8 +4229,9 @@ spec:
                     type: boolean
                   metricsFrom:
                     description: |-
-                      NetworkPolicy peers that are allowed to scrape metrics. Defaults to pods labelled
-                      `app.kubernetes.io/name: prometheus` in any namespace.
+                      NetworkPolicy peers that are allowed to scrape metrics if `metrics` is true. They can also reach the control
+                      APIs of the bridges and Jicofo, which use the same ports. Defaults to pods labelled `app.kubernetes.io/name:
+                      prometheus` in any namespace.
                     items:
                       properties:
                         ipBlock:
@@ -5285,8 +5294,9 @@ spec:
                 - message: write a number of shards from 0 to 100
                   rule: self >= 0 && self <= 100
               sipJibri:
-                description: Settings for the recorders that dial out over SIP. The
-                  defaults are the same as for `jibri`.
+                description: |-
+                  Settings for the recorders that dial out over SIP. The defaults are the same as for `jibri`, but without the
+                  storage request.
                 nullable: true
                 properties:
                   affinity:
@@ -5294,7 +5304,9 @@ spec:
                     type: object
                     x-kubernetes-preserve-unknown-fields: true
                   bucket:
-                    description: S3 bucket that finished recordings are uploaded to.
+                    description: |-
+                      S3 bucket that finished recordings are uploaded to. Without this field or `finalizeScriptCM`, a recording waits
+                      in its pod for 24 hours, and is then deleted with the pod.
                     nullable: true
                     properties:
                       host:
@@ -5557,7 +5569,7 @@ spec:
                     type: string
                   recordingDeadline:
                     description: Maximum time that a terminating recorder may take
-                      to finish its recording. Defaults to `6h`.
+                      to finish and store its recording. Defaults to `6h`.
                     maxLength: 20
                     nullable: true
                     type: string
@@ -6445,7 +6457,7 @@ spec:
                         type: string
                       resources:
                         description: |-
-                          Resource requests and limits for the coturn container. By default, the container requests 100m CPU and 128Mi
+                          Resource requests and limits for the coturn container. They replace the default requests of 100m CPU and 128Mi
                           memory. The other pod settings come from `media`.
                         properties:
                           claims:
@@ -6533,8 +6545,8 @@ spec:
                   type: string
                 description: |-
                   Environment variables for the docker-jitsi-meet images. Each variable is passed to the components that read it,
-                  and overrides the value that the controller generates, except for the XMPP passwords. Values are not escaped.
-                  See "Special characters" in docs/reference/controller.md.
+                  and overrides the value that the controller generates, except for values from Secrets, such as the XMPP
+                  passwords. Values are not escaped. See "Special characters" in docs/reference/controller.md.
                 type: object
               visitors:
                 description: |-
@@ -6547,8 +6559,9 @@ spec:
                     type: object
                     x-kubernetes-preserve-unknown-fields: true
                   after:
-                    description: Number of participants that a conference must have
-                      before newcomers join as visitors. Defaults to 50.
+                    description: |-
+                      Number of participants that a conference must have before newcomers join as visitors. While it has visitors, all
+                      newcomers do. Defaults to 50.
                     format: int32
                     nullable: true
                     type: integer
@@ -6940,8 +6953,10 @@ spec:
                     - name
                     type: object
                   customCloseConfigCM:
-                    description: ConfigMap with a `custom-close.html` key, whose content
-                      replaces the page shown after a conference.
+                    description: |-
+                      ConfigMap with a `custom-close.html` key, whose content replaces `static/close3.html`. That page is shown after
+                      a conference only if `enableClosePage` is true in `config.js` and `SHOW_PROMOTIONAL_CLOSE_PAGE` is true in
+                      `interface_config.js`.
                     properties:
                       name:
                         type: string
@@ -7760,7 +7775,7 @@ spec:
                     type: string
                   graceUntil:
                     description: Time (RFC 3339) at which the current `scaling.gracePeriod`
-                      ends. Load-based scaling is paused until then.
+                      ends.
                     nullable: true
                     type: string
                   grownAt:
@@ -7789,8 +7804,8 @@ spec:
                     type: string
                   stress:
                     description: |-
-                      Mean load of the shards that accept conferences, where 1 is the target load. Absent if too few shards report
-                      their load.
+                      Load of all shards divided by the number that accept conferences, where 1 is the target load. Absent if no shard
+                      reports its load.
                     nullable: true
                     type: string
                   why:
@@ -7985,8 +8000,8 @@ spec:
                 type: string
               visitorCapacity:
                 description: |-
-                  Number of visitors that one conference can have: `visitors.nodes` times `visitors.perNode`. More shards do not
-                  raise this number, because a conference never spans shards.
+                  Number of visitors per conference that the visitor nodes are sized for: `visitors.nodes` times
+                  `visitors.perNode`. More shards do not raise this number, because a conference never spans shards.
                 format: int64
                 nullable: true
                 type: integer
@@ -8125,7 +8140,8 @@ spec:
               disableGracefulUpgrade:
                 description: |-
                   Applies changes to Prosody and Jicofo immediately, which interrupts running conferences. If false, the
-                  controller applies such changes by draining and replacing the shards one at a time. Defaults to false.
+                  controller applies such changes by draining and replacing the shards one at a time. A standalone shard waits
+                  until it has no conferences. Defaults to false.
                 type: boolean
               domain:
                 description: |-
@@ -8556,8 +8572,9 @@ spec:
                   type: object
                 type: array
               jibri:
-                description: Settings for each shard's recorders (Jibri). By default,
-                  each recorder requests 1 CPU and 2Gi memory.
+                description: |-
+                  Settings for each shard's recorders (Jibri). By default, each recorder requests 1 CPU, 2Gi memory and 4Gi
+                  ephemeral storage. Setting `resources` replaces both the CPU and the memory request.
                 nullable: true
                 properties:
                   affinity:
@@ -8565,7 +8582,9 @@ spec:
                     type: object
                     x-kubernetes-preserve-unknown-fields: true
                   bucket:
-                    description: S3 bucket that finished recordings are uploaded to.
+                    description: |-
+                      S3 bucket that finished recordings are uploaded to. Without this field or `finalizeScriptCM`, a recording waits
+                      in its pod for 24 hours, and is then deleted with the pod.
                     nullable: true
                     properties:
                       host:
@@ -8828,7 +8847,7 @@ spec:
                     type: string
                   recordingDeadline:
                     description: Maximum time that a terminating recorder may take
-                      to finish its recording. Defaults to `6h`.
+                      to finish and store its recording. Defaults to `6h`.
                     maxLength: 20
                     nullable: true
                     type: string
@@ -9714,8 +9733,8 @@ spec:
                       type: object
                     type: array
                   gracefulShutdownTimeout:
-                    description: Maximum time that a terminating Jigasi pod waits
-                      for its calls to end. Defaults to `4h`.
+                    description: Maximum time that a draining or terminating Jigasi
+                      pod waits for its calls to end. Defaults to `4h`.
                     maxLength: 20
                     nullable: true
                     type: string
@@ -10289,8 +10308,9 @@ spec:
                     c.name in [''jigasi''])'
               jvb:
                 description: |-
-                  Settings for each shard's bridges (JVB). By default, each bridge requests 500m CPU and 2Gi memory. The JVM heap
-                  size is derived from the memory settings in `resources`, unless you set the `VIDEOBRIDGE_MAX_MEMORY` variable.
+                  Settings for each shard's bridges (JVB). By default, each bridge requests 500m CPU and 2Gi memory. Setting
+                  `resources` replaces both requests. The JVM heap size is derived from the memory settings in `resources`, unless
+                  you set the `VIDEOBRIDGE_MAX_MEMORY` variable.
                 nullable: true
                 properties:
                   advertiseIPs:
@@ -10403,10 +10423,10 @@ spec:
                     type: array
                   exposure:
                     description: |-
-                      Specifies how clients' media reaches the bridges. With `hostPort`, each bridge uses the port in `ports.udp` on
-                      its node. With `loadBalancer`, all bridges share one public address, and each bridge has its own port. With
-                      `router`, all bridges share one address and one port. With `nodePort`, each bridge has its own Service. With
-                      `podIP`, clients connect directly to the pods, which must be reachable from outside the cluster. See
+                      Specifies how clients' media reaches the bridges. With `hostPort`, each bridge uses a port of its node, starting
+                      at `ports.udp`. With `loadBalancer`, all bridges share one public address, and each bridge has its own port.
+                      With `router`, all bridges share one address and one port. With `nodePort`, each bridge has its own Service.
+                      With `podIP`, clients connect directly to the pods, which must be reachable from outside the cluster. See
                       docs/media.md. Defaults to `hostPort`.
                     enum:
                     - hostPort
@@ -10467,7 +10487,8 @@ spec:
                       Specifies when Jicofo moves participants from a draining or deleted bridge to other bridges: `never`,
                       `atDeadline` (when `gracefulShutdownTimeout` expires) or `atOnce` (when the drain starts). Moving a participant
                       briefly interrupts their audio and video. Even with `never`, participants move at `nodeDrainDeadline`, and at
-                      the deadline of an autoscaled bridge's scale-down. Defaults to `never`.
+                      the deadline of an autoscaled bridge's scale-down. The `daemonset` strategy ignores this field. Defaults to
+                      `never`.
                     enum:
                     - never
                     - atDeadline
@@ -10599,8 +10620,8 @@ spec:
                     type: string
                   resources:
                     description: |-
-                      Resource requests and limits for the main container. Setting this field replaces the component's default
-                      requests. There are no default limits.
+                      Resource requests and limits for the main container. Setting this field replaces the default CPU and memory
+                      requests, even those that you omit. There are no default limits.
                     properties:
                       claims:
                         items:
@@ -10650,8 +10671,8 @@ spec:
                         type: boolean
                       gracePeriod:
                         description: |-
-                          Cooldown period after a change to the desired count. Load-based scaling is paused during this period. Defaults
-                          to `8m`.
+                          Cooldown period after a change to the desired count. Load-based scaling is paused, except that bridges and
+                          recorders with default settings still scale up, and a load spike still activates spare shards. Defaults to `8m`.
                         maxLength: 20
                         nullable: true
                         type: string
@@ -10674,7 +10695,7 @@ spec:
                       scaleDownPeriodsCount:
                         description: |-
                           Number of consecutive evaluation periods in which the `scaleDownThreshold` condition must be met to trigger a
-                          scale-down. Defaults to 4.
+                          scale-down. Defaults to 4. Bridges that scale in proportion to their load wait for 20 periods.
                         format: int32
                         nullable: true
                         type: integer
@@ -10713,7 +10734,7 @@ spec:
                       scaleUpPeriodsCount:
                         description: |-
                           Number of consecutive evaluation periods in which the `scaleUpThreshold` condition must be met to trigger a
-                          scale-up. Defaults to 2.
+                          scale-up. Defaults to 2. Applies to bridges only if they use fixed steps (see `scaleUpQuantity`).
                         format: int32
                         nullable: true
                         type: integer
@@ -10955,8 +10976,9 @@ spec:
                         type: string
                     type: object
                   serviceAccountName:
-                    description: Name of the pods' ServiceAccount. A shard's components
-                      do not need a ServiceAccount.
+                    description: |-
+                      Name of the pods' ServiceAccount. A shard's components do not need one. For proxies and media routers, bind your
+                      account to the Role `NAME-proxy` or `NAME-media`.
                     maxLength: 253
                     nullable: true
                     type: string
@@ -11141,7 +11163,8 @@ spec:
                 nullable: true
                 properties:
                   acceptedAudiences:
-                    description: Accepted values of the `aud` claim.
+                    description: Accepted values of the `aud` claim. If unset, any
+                      audience is accepted.
                     items:
                       type: string
                     type: array
@@ -11151,8 +11174,8 @@ spec:
                       type: string
                     type: array
                   allowEmpty:
-                    description: Allows participants to connect without a token. Defaults
-                      to false.
+                    description: Allows anyone to join and start conferences without
+                      a token. Defaults to false.
                     type: boolean
                   appId:
                     description: Application ID. A token's `iss` claim must match
@@ -11769,8 +11792,9 @@ spec:
                     type: boolean
                   metricsFrom:
                     description: |-
-                      NetworkPolicy peers that are allowed to scrape metrics. Defaults to pods labelled
-                      `app.kubernetes.io/name: prometheus` in any namespace.
+                      NetworkPolicy peers that are allowed to scrape metrics if `metrics` is true. They can also reach the control
+                      APIs of the bridges and Jicofo, which use the same ports. Defaults to pods labelled `app.kubernetes.io/name:
+                      prometheus` in any namespace.
                     items:
                       properties:
                         ipBlock:
@@ -12396,8 +12420,9 @@ spec:
                   Jitsi scales down. Defaults to false.
                 type: boolean
               sipJibri:
-                description: Settings for the recorders that dial out over SIP. The
-                  defaults are the same as for `jibri`.
+                description: |-
+                  Settings for the recorders that dial out over SIP. The defaults are the same as for `jibri`, but without the
+                  storage request.
                 nullable: true
                 properties:
                   affinity:
@@ -12405,7 +12430,9 @@ spec:
                     type: object
                     x-kubernetes-preserve-unknown-fields: true
                   bucket:
-                    description: S3 bucket that finished recordings are uploaded to.
+                    description: |-
+                      S3 bucket that finished recordings are uploaded to. Without this field or `finalizeScriptCM`, a recording waits
+                      in its pod for 24 hours, and is then deleted with the pod.
                     nullable: true
                     properties:
                       host:
@@ -12668,7 +12695,7 @@ spec:
                     type: string
                   recordingDeadline:
                     description: Maximum time that a terminating recorder may take
-                      to finish its recording. Defaults to `6h`.
+                      to finish and store its recording. Defaults to `6h`.
                     maxLength: 20
                     nullable: true
                     type: string
@@ -13563,7 +13590,7 @@ spec:
                         type: string
                       resources:
                         description: |-
-                          Resource requests and limits for the coturn container. By default, the container requests 100m CPU and 128Mi
+                          Resource requests and limits for the coturn container. They replace the default requests of 100m CPU and 128Mi
                           memory. The other pod settings come from `media`.
                         properties:
                           claims:
@@ -13651,8 +13678,8 @@ spec:
                   type: string
                 description: |-
                   Environment variables for the docker-jitsi-meet images. Each variable is passed to the components that read it,
-                  and overrides the value that the controller generates, except for the XMPP passwords. Values are not escaped.
-                  See "Special characters" in docs/reference/controller.md.
+                  and overrides the value that the controller generates, except for values from Secrets, such as the XMPP
+                  passwords. Values are not escaped. See "Special characters" in docs/reference/controller.md.
                 type: object
               visitors:
                 description: |-
@@ -13665,8 +13692,9 @@ spec:
                     type: object
                     x-kubernetes-preserve-unknown-fields: true
                   after:
-                    description: Number of participants that a conference must have
-                      before newcomers join as visitors. Defaults to 50.
+                    description: |-
+                      Number of participants that a conference must have before newcomers join as visitors. While it has visitors, all
+                      newcomers do. Defaults to 50.
                     format: int32
                     nullable: true
                     type: integer
@@ -14058,8 +14086,10 @@ spec:
                     - name
                     type: object
                   customCloseConfigCM:
-                    description: ConfigMap with a `custom-close.html` key, whose content
-                      replaces the page shown after a conference.
+                    description: |-
+                      ConfigMap with a `custom-close.html` key, whose content replaces `static/close3.html`. That page is shown after
+                      a conference only if `enableClosePage` is true in `config.js` and `SHOW_PROMOTIONAL_CLOSE_PAGE` is true in
+                      `interface_config.js`.
                     properties:
                       name:
                         type: string
@@ -14562,7 +14592,7 @@ spec:
                 nullable: true
                 type: string
               emptySince:
-                description: Time at which the shard became empty.
+                description: Time at which a draining shard became empty.
                 format: date-time
                 nullable: true
                 type: string
@@ -14609,7 +14639,7 @@ spec:
                       type: string
                     graceUntil:
                       description: Time (RFC 3339) at which the current `scaling.gracePeriod`
-                        ends. Load-based scaling is paused until then.
+                        ends.
                       nullable: true
                       type: string
                     heard:
@@ -14783,8 +14813,8 @@ spec:
                 type: integer
               visitorCapacity:
                 description: |-
-                  Number of visitors that one conference can have: `visitors.nodes` times `visitors.perNode`. More shards do not
-                  raise this number, because a conference never spans shards.
+                  Number of visitors per conference that the visitor nodes are sized for: `visitors.nodes` times
+                  `visitors.perNode`. More shards do not raise this number, because a conference never spans shards.
                 format: int64
                 nullable: true
                 type: integer

@@ -120,9 +120,6 @@ pub struct Run {
     /// ServiceAccount that the controller runs as.
     #[arg(long, hide = true, value_name = "NAME", env = "POD_SERVICE_ACCOUNT")]
     pub pod_service_account: Option<String>,
-    /// Recorder flags.
-    #[command(flatten)]
-    pub recorders: Recorders,
     /// Name of the Lease used for leader election. The Lease is in the controller's own namespace.
     #[arg(long, value_name = "NAME", default_value = "roompin-controller", env = "ROOMPIN_LEASE")]
     pub lease_name: String,
@@ -143,15 +140,19 @@ pub struct Run {
     /// DNS domain of the cluster. Defaults to cluster.local.
     #[arg(long, value_name = "DOMAIN", env = "ROOMPIN_CLUSTER_DOMAIN")]
     pub cluster_domain: Option<String>,
-    /// Flags for the REST API, which serves scaling groups, sidecars and recorder webhooks.
-    #[command(flatten)]
-    pub rest: Rest,
     /// Log level (error, warn, info, debug), or a filter such as controller=debug,warn.
     #[arg(long, value_name = "FILTER", default_value = "info", env = "ROOMPIN_LOG")]
     pub log_level: String,
     /// Format of log lines.
     #[arg(long, value_enum, default_value_t = LogFormat::Text, env = "ROOMPIN_LOG_FORMAT")]
     pub log_format: LogFormat,
+    // The groups come last, because a group's heading also applies to the flags after it.
+    /// Recorder flags.
+    #[command(flatten)]
+    pub recorders: Recorders,
+    /// Flags for the REST API, which serves scaling groups, sidecars and recorder webhooks.
+    #[command(flatten)]
+    pub rest: Rest,
 }
 
 /// Flags for the REST API. Environment variables without the ROOMPIN_ prefix have the same names as in

@@ -38,7 +38,7 @@ pub struct Haproxy {
 pub enum HaproxyKey {
     /// `urlp(room)`, exactly as it appears in the request.
     Room,
-    /// `tenant/room` in lower case and percent-decoded once, or only the room if there is no tenant.
+    /// `tenant/room` in lower case, with `%` for each `%25`, or only the room if there is no tenant.
     TenantRoom,
 }
 
