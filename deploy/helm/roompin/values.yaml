@@ -107,7 +107,7 @@ jitsi:
   # with one shard, and you can resize it with `kubectl scale`. If you set either value, Helm owns the `shards` field,
   # so `kubectl scale` causes a conflict at the next upgrade with Helm 4.
   shardCount: null
-  # Any other fields to set in the Jitsi resource's spec. See docs/reference/jitsi.md. Set `jitsi.spec.image.tag` to the
+  # Any other fields to set in the Jitsi resource's spec. See docs/reference/jitsi.md. Set the spec's `image.tag` to the
   # release of Jitsi Meet that you want. Without it, a new Jitsi normally gets the tag that `Chart.yaml` names, and
   # `helm upgrade` does not change the tag. With Argo CD or `helm template`, however, the tag follows the chart.
   spec: {}
