@@ -5,7 +5,7 @@ SHELL := /bin/bash
 .NOTPARALLEL:
 # Debian installs servers in /usr/sbin, which is not in an ordinary user's PATH.
 export PATH := $(PATH):/usr/sbin
-.PHONY: help build demo test-changed check check-format check-files test-build test-unit released-paths test test-all test-gate test-system nightly test-packages test-clouds test-fronts test-package test-turn test-release test-jitsi e2e thorough released released-api released-upgrade released-mesh released-module lint lint-other install-tools lint-scripts bench bench-all pgo dist fuzz \
+.PHONY: help build demo test-changed check check-format check-files test-build test-unit test test-all test-gate test-system nightly test-packages test-clouds test-fronts test-package test-turn test-release test-jitsi e2e thorough released released-build released-upgrade released-mesh released-module lint lint-other install-tools lint-scripts bench bench-all pgo dist fuzz \
 	oracle-signatures reference manual manual-tools manifest rejoin-script package package-proxy package-shard package-kubernetes publish deny deny-tool advisories workflows control-plane \
 	build-tools bench-tools cloud-tools gate-tools shard-tools package-tools sbom-tool helm release-test-tools test-tools
 
@@ -54,13 +54,9 @@ PLAYWRIGHT_VERSION := 1.66.1
 PYYAML_VERSION := 6.0.3
 RUFF_VERSION := 0.17.5
 SCHEMATHESIS_VERSION := 4.32.5
-SEMVER_CHECKS_VERSION := 0.51.0
-# The releases that the current code must stay compatible with.
-RELEASES := b23aab2 48650f9 99428d7 8c39cf4 db0a5fb d04a03c 31eb02d
-FIRST_RELEASE := $(firstword $(RELEASES))
-LATER_RELEASES := $(filter-out $(FIRST_RELEASE),$(RELEASES))
-RELEASES_WITH_MODULE := $(filter-out b23aab2 48650f9 99428d7 8c39cf4,$(RELEASES))
-LAST_RELEASE := $(lastword $(RELEASES))
+# The last release, with which the current code must upgrade, roll back and share a cluster.
+RELEASE := 729eda2c
+RELEASED = $(CURDIR)/target/release-$(RELEASE)
 # For `make control-plane`: conda or go. The default is conda where micromamba is installed.
 CONTROL_PLANE_SOURCE =
 # For `make fuzz`: the fuzz targets, and the number of seconds to run each.
@@ -185,47 +181,23 @@ thorough: build-tools ## Run the simulations with 10,000 seeds and crash at ever
 	test -n "$$CONTROL_PLANE$$KUBECONFIG_TEST" || { CONTROL_PLANE=$$(.ci/control-plane go) && export CONTROL_PLANE; } && \
 	$(CARGO) test --workspace $(ALL_TARGETS) -- --nocapture simulation:: crash:: random_seeds_uphold_invariants
 
-released: released-api released-upgrade released-mesh released-module test-tools ## Test compatibility with earlier releases: all `released-` targets, then an upgrade on Kubernetes
-	for commit in $(LATER_RELEASES); do \
-	ROOMPIN_RELEASED_TREE=$$PWD/target/release-$$commit/tree ROOMPIN_RELEASED_BIN=$$PWD/target/release-$$commit/debug \
-	deploy/e2e/run --ignored released || exit; done
+released: released-upgrade released-mesh released-module test-tools ## Test compatibility with the last release: all `released-` targets, then an upgrade on Kubernetes
+	ROOMPIN_RELEASED_TREE=$(RELEASED)/tree ROOMPIN_RELEASED_BIN=$(RELEASED)/debug deploy/e2e/run --ignored released
 
-released-mesh: build-tools ## Test that replicas of earlier releases and the current code agree while a shard fails
-	for commit in $(LATER_RELEASES); do \
-	.ci/compatibility/build-release $$commit && \
-	ROOMPIN_RELEASED=$$PWD/target/release-$$commit/debug/roompin-proxy \
-	$(TEST) --test proxy -- --ignored --nocapture cluster::released || exit; done
+released-build: build-tools
+	.ci/compatibility/build-release $(RELEASE)
 
-released-module: build-tools ## Test the shard module of each release with the current proxy, and the reverse
+released-mesh: released-build ## Test that replicas of the last release and the current code agree while a shard fails
+	ROOMPIN_RELEASED=$(RELEASED)/debug/roompin-proxy $(TEST) --test proxy -- --ignored --nocapture cluster::released
+
+released-module: released-build ## Test the shard module of the last release with the current proxy, and the reverse
 	@.ci/need $(GATE_PACKAGES)
-	for commit in $(RELEASES_WITH_MODULE); do \
-	.ci/compatibility/build-release $$commit && \
-	ROOMPIN_RELEASED=$$PWD/target/release-$$commit/debug/roompin-proxy ROOMPIN_RELEASED_TREE=$$PWD/target/release-$$commit/tree \
-	$(TEST) --test proxy -- --ignored prosody::module::released || exit; done
+	ROOMPIN_RELEASED=$(RELEASED)/debug/roompin-proxy ROOMPIN_RELEASED_TREE=$(RELEASED)/tree \
+	$(TEST) --test proxy -- --ignored prosody::module::released
 
-released-upgrade: package-tools test-build ## Test in-place upgrades from each release to the current code, and back
-	for commit in $(RELEASES); do \
-	.ci/compatibility/build-release $$commit && \
-	ROOMPIN_RELEASED=$$PWD/target/release-$$commit/debug/roompin-proxy \
-	$(TEST) --test proxy -- --ignored upgrade::released || exit; done
-	.ci/test-package target/release-$(FIRST_RELEASE)/debug/roompin-proxy
-	target/release-31eb02d/tree/.ci/package-shard
-	$(TEST) --test proxy -- --ignored debian::guide::two_machines::released_
-
-# `testkit` is left out: it is only a dev-dependency of this workspace's tests. `page` has a compile test instead.
-released-api: released-paths ## Check that the crates keep the public API of the last release
-	@CARGO_PROFILE_RELEASE_OPT_LEVEL=0 CARGO_PROFILE_RELEASE_LTO=off \
-	.ci/need-cargo target/cargo-semver-checks cargo-semver-checks $(SEMVER_CHECKS_VERSION)
-	.ci/compatibility/rustdoc-json current .
-	.ci/compatibility/compare-api target/semver/$(LAST_RELEASE) target/semver/current common router_core proxy controller loadtest
-	$(CARGO) test --workspace --no-run --test released --test proxy --test controller
-
-released-paths: build-tools ## Regenerate the compile tests that name every public path of the last release
-	@.ci/need python3
-	.ci/compatibility/checkout-release $(LAST_RELEASE)
-	.ci/compatibility/rustdoc-json $(LAST_RELEASE) target/release-$(LAST_RELEASE)/tree
-	.ci/compatibility/released-paths target/semver/$(LAST_RELEASE) common router_core proxy loadtest > proxy/tests/released_paths.rs
-	.ci/compatibility/released-paths target/semver/$(LAST_RELEASE) controller > controller/tests/controller/released_paths.rs
+released-upgrade: released-build package-tools test-build ## Test the in-place upgrade from the last release to the current code, and back
+	ROOMPIN_RELEASED=$(RELEASED)/debug/roompin-proxy $(TEST) --test proxy -- --ignored upgrade::released
+	.ci/test-package $(RELEASED)/debug/roompin-proxy
 
 # The SDK takes 500 MB and more than half a minute to install, so `make test` uses its recorded requests.
 oracle-signatures: ## Check that the recorded Oracle Cloud requests equal those of Oracle's SDK

@@ -36,13 +36,8 @@ fails roompin-proxy check --config $config
 cat > $config <<'END'
 listen: 0.0.0.0:8080
 shards: { static: [{ name: shard-1, address: "127.0.0.1:8001" }, { name: shard-2, address: "127.0.0.1:8002" }] }
+jitsi: { domain: meet.example.org }
 END
-if [[ -e /packages/old.deb ]]; then
-  # The first release has no meeting check, and its configuration had to name these paths.
-  printf 'snapshot: { path: /var/lib/roompin/pins }\nupgrade: { socket: /run/roompin/upgrade.sock }\n' >> $config
-else
-  echo 'jitsi: { domain: meet.example.org }' >> $config
-fi
 roompin-proxy check --config $config
 systemctl start roompin-proxy
 rooms | tee /tmp/before
@@ -57,27 +52,22 @@ updated=$(main_pid)
 cmp "/proc/$updated/exe" /usr/bin/roompin-proxy
 rooms | diff /tmp/before -
 
-# The first release does not do so.
-if [[ ! -e /packages/old.deb ]]; then
-  step 'a new process that crashes is replaced by the old one, which still has people'
-  kill -KILL "$updated"
-  serve_again
-  systemctl reload roompin-proxy
-  rooms | diff /tmp/before -
-fi
+step 'a new process that crashes is replaced by the old one, which still has people'
+kill -KILL "$updated"
+serve_again
+systemctl reload roompin-proxy
+rooms | diff /tmp/before -
 wait $people
 jq -e '.disconnects == 0 and .errors == 0 and .splits == 0' /tmp/people
 
-if [[ ! -e /packages/old.deb ]]; then
-  step 'a new process that crashes is also replaced if the old one exits first'
-  /programs/roompin-loadtest conferences --target 127.0.0.1:8080 --rooms 1 --participants 2 --by websocket --stay 300s > /dev/null & people=$!
-  until curl --silent localhost:9090/metrics | grep '^roompin_tunnels_open{.*} [1-9]' > /dev/null; do sleep 0.1; done
-  dpkg --install "$new"
-  kill -KILL "$(main_pid)"
-  sleep 0.2
-  kill -KILL $people
-  serve_again
-fi
+step 'a new process that crashes is also replaced if the old one exits first'
+/programs/roompin-loadtest conferences --target 127.0.0.1:8080 --rooms 1 --participants 2 --by websocket --stay 300s > /dev/null & people=$!
+until curl --silent localhost:9090/metrics | grep '^roompin_tunnels_open{.*} [1-9]' > /dev/null; do sleep 0.1; done
+dpkg --install "$new"
+kill -KILL "$(main_pid)"
+sleep 0.2
+kill -KILL $people
+serve_again
 
 step 'a mistake is told, and the old process serves on'
 cp $config /tmp/good.yaml

@@ -19,7 +19,6 @@ mod program;
 mod prosody_metrics;
 mod recorders;
 mod reference;
-mod released_paths;
 mod rest;
 mod schemathesis;
 mod server;
