@@ -214,7 +214,10 @@ impl Fleet {
             }
             Proxy::Roompin(_) | Proxy::Random => format!("http://{}/readyz", host.admin),
         };
-        let http = reqwest::Client::builder().no_proxy().timeout(ADMIN_TIMEOUT).build()?;
+        let token = fs::read_to_string(self.dir.path().join("token"))?;
+        let headers = [(reqwest::header::AUTHORIZATION, format!("Bearer {}", token.trim()).parse()?)];
+        let http = reqwest::Client::builder().no_proxy().timeout(ADMIN_TIMEOUT);
+        let http = http.default_headers(headers.into_iter().collect()).build()?;
         Ok(Replica { name, host, process: process??, ready, http })
     }
 

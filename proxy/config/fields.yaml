@@ -334,14 +334,14 @@
   values: file
   haproxy: "`level admin`"
   about: >-
-    [Bearer token](admin-api.md#authentication) that the admin API requires for changes. It should have at least 16
-    characters, and not be world-readable.
+    [Token](admin-api.md#authentication) that the admin API requires for changes, and from other machines. It should
+    have at least 16 characters, and not be world-readable.
 - path: admin.room_names
   default: "`false`"
   values: boolean
   about: >-
-    Shows the names of rooms with an open WebSocket on the status page and in the API. Reading needs no token, and
-    anyone who knows a room's name can join it.
+    Shows the names of rooms with an open WebSocket on the status page and in the API. Every user of the proxy's
+    machine can then read them, and a name is enough to join a room.
 
 - path: tls
   shape: switch

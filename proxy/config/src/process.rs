@@ -7,7 +7,7 @@ use std::{net::SocketAddr, path::PathBuf, time::Duration};
 pub struct Admin {
     /// Address that serves metrics, health endpoints and the admin API. Default `127.0.0.1:9090`.
     pub address: SocketAddr,
-    /// File with the bearer token for write requests. Required if `address` is not a loopback address.
+    /// File with the token for changes, and for reads from other machines. Required if `address` is not a loopback address.
     pub token_file: Option<PathBuf>,
     /// Whether to store and show the names of rooms with open tunnels. Default `false`, because anyone who knows a
     /// room's name can join it.

@@ -80,10 +80,8 @@ pub struct AdminState {
     pub modules: Arc<Modules>,
     pub updates: ShardUpdates,
     readiness: Readiness,
-    /// Bearer token for write requests. Replaced on reload.
+    /// The admin token. Replaced on reload.
     token: Arc<ArcSwapOption<Token>>,
-    /// Whether the port listens on a loopback address.
-    is_loopback: bool,
     scans: Arc<Semaphore>,
     live: Live,
     media: Option<Arc<MediaMetrics>>,
@@ -120,8 +118,7 @@ pub struct AdminParts {
     pub updates: ShardUpdates,
     /// Readiness reported on `/readyz`.
     pub readiness: Readiness,
-    /// Bearer token for write requests, with whitespace trimmed. May be `None` only if the admin port listens on
-    /// loopback.
+    /// The admin token, with whitespace trimmed. May be `None` only if the admin port listens on loopback.
     pub token: Option<String>,
 }
 
@@ -133,7 +130,6 @@ impl From<AdminParts> for AdminState {
             updates,
             readiness,
             token: Arc::new(ArcSwapOption::from_pointee(token.as_deref().map(Token::new))),
-            is_loopback: true,
             scans: Arc::new(Semaphore::new(MAX_SCANS)),
             live: Live::default(),
             media: None,
@@ -291,9 +287,6 @@ pub async fn serve(
     handed_over: impl Future<Output = ()>,
     shutdown: impl Future<Output = ()>,
 ) {
-    let is_loopback = listener.local_addr().ok().is_none_or(|address| address.ip().to_canonical().is_loopback());
-    let state = AdminState { is_loopback, ..state };
-
     let page_state = state.clone();
     let live = state.live.clone();
     let page_updates = TASKS.restarting("status page", move || Live::run(page_state.clone()));

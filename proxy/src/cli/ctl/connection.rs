@@ -26,7 +26,7 @@ pub(crate) struct Connection {
     /// port 9091, that file comes before 127.0.0.1:9090.
     #[arg(short, long, value_name = "HOST:PORT", global = true)]
     address: Option<String>,
-    /// File with the token required for changes (admin.token_file). Alternatively, set ROOMPIN_TOKEN to the token.
+    /// File with the admin token (admin.token_file). Alternatively, set ROOMPIN_TOKEN to the token.
     #[arg(short, long, value_name = "FILE", env = "ROOMPIN_TOKEN_FILE", global = true)]
     token_file: Option<PathBuf>,
     /// Configuration file that provides the address and the token. If no address is given, it defaults to the file in

@@ -1,23 +1,23 @@
-//! Access control for `/v1`.
+//! Access control for `/v1` and the status page.
 //!
-//! If a token is configured, every write requires it. Reads do not, just like `/metrics`. If the port listens on
-//! loopback, reads are meant for this machine, so a read without the token must have a loopback `Host`.
-//! A reload also accepts the token that it would put in force, because a client reads the token from the new file.
+//! If a token is configured, every write requires it, and so does every read that is not local: a room's name is enough
+//! to join it, and the API confirms names. A reload also accepts the token that it would put in force, because a client
+//! reads the token from the new file.
 //!
-//! Without a token, the admin port listens on loopback (`check` enforces this unless the proxy routes only media). The
-//! threat is then a malicious page open in a browser on the same machine. Every `/v1` request must therefore come from
-//! a loopback address, have a loopback `Host` (against DNS rebinding) and, if a page sent it, be same-origin.
+//! Without a token, only local requests are served, and only same-origin ones if a page sent them.
 //!
-//! A request that a Roompin proxy has forwarded never counts as local, whatever its address and `Host` are.
+//! A request is local if it comes from `127.0.0.1` or `::1`, has a loopback `Host` (against DNS rebinding), and has not
+//! been forwarded by a Roompin proxy. Service meshes forward other pods' requests from addresses such as `127.0.0.6`.
 
-use std::net::{IpAddr, SocketAddr};
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 
 use axum::{
     extract::{ConnectInfo, Request, State},
     http::{HeaderMap, HeaderValue, Method, StatusCode, header},
     middleware::Next,
-    response::Response,
+    response::{IntoResponse, Response},
 };
+use base64::{Engine, prelude::BASE64_STANDARD};
 use proxy_config::{Admin, secret};
 
 use super::{
@@ -40,24 +40,22 @@ impl Token {
     }
 }
 
-/// Middleware that authorises requests to `/v1`.
+/// Middleware that authorises requests to `/v1` and the status page.
 pub(super) async fn guard(State(state): State<AdminState>, request: Request, next: Next) -> Result<Response, ApiError> {
     let is_reload = request.method() == Method::POST && request.uri().path() == reload::PATH;
+    let peer = request.extensions().get::<ConnectInfo<SocketAddr>>().map(|info| info.0.ip());
+    let headers = request.headers();
 
     match state.token.load_full().as_deref() {
-        Some(token) if is_reload && check_bearer(token, request.headers()).is_err() => {
+        Some(token) if is_reload && check_bearer(token, headers).is_err() => {
             let next_token = state.scan(read_next_token).await?;
-            check_bearer(next_token.as_ref().unwrap_or(token), request.headers())?;
+            check_bearer(next_token.as_ref().unwrap_or(token), headers)?;
         }
-        Some(token) if is_write(request.method()) => check_bearer(token, request.headers())?,
-        Some(token) if state.is_loopback && check_bearer(token, request.headers()).is_err() => {
-            local_host(request.headers(), "send the token")?;
-        }
-        Some(_) => {}
-        None => {
-            let peer = request.extensions().get::<ConnectInfo<SocketAddr>>().map(|info| info.0.ip());
-            check_local(peer, request.headers())?;
-        }
+        Some(token) if is_write(request.method()) => check_bearer(token, headers)?,
+        Some(token) if local_host(peer, headers).is_ok() || has_password(token, headers) => {}
+        Some(token) if credentials(headers, "bearer ").is_some() => check_bearer(token, headers)?,
+        Some(_) => return Ok(password_prompt()),
+        None => check_local(peer, headers)?,
     }
 
     Ok(next.run(request).await)
@@ -73,30 +71,45 @@ fn is_write(method: &Method) -> bool {
     !matches!(*method, Method::GET | Method::HEAD)
 }
 
+/// Returns what follows `scheme` in the `Authorization` header.
+fn credentials<'a>(headers: &'a HeaderMap, scheme: &str) -> Option<&'a [u8]> {
+    let (start, rest) = headers.get(header::AUTHORIZATION)?.as_bytes().split_at_checked(scheme.len())?;
+    start.eq_ignore_ascii_case(scheme.as_bytes()).then(|| rest.trim_ascii())
+}
+
 fn check_bearer(token: &Token, headers: &HeaderMap) -> Result<(), ApiError> {
-    let sent = headers.get(header::AUTHORIZATION).map(HeaderValue::as_bytes);
-    match sent.and_then(|value| value.split_at_checked(7)) {
-        Some((scheme, sent)) if scheme.eq_ignore_ascii_case(b"bearer ") => match token.matches(sent.trim_ascii()) {
-            true => Ok(()),
-            false => Err(ApiError::new(StatusCode::FORBIDDEN, "wrong token; send the contents of admin.token_file")),
-        },
-        _ => Err(ApiError::new(
+    match credentials(headers, "bearer ") {
+        Some(sent) if token.matches(sent) => Ok(()),
+        Some(_) => Err(ApiError::new(StatusCode::FORBIDDEN, "wrong token; send the contents of admin.token_file")),
+        None => Err(ApiError::new(
             StatusCode::UNAUTHORIZED,
-            "changes need a token: send 'Authorization: Bearer <token>' with the contents of \
-             admin.token_file",
+            "changes need a token: send 'Authorization: Bearer <token>' with the contents of admin.token_file",
         )),
     }
 }
 
-fn check_local(peer: Option<IpAddr>, headers: &HeaderMap) -> Result<(), ApiError> {
-    let refuse = |why: &str| Err(ApiError::new(StatusCode::FORBIDDEN, why));
-    if !peer.is_some_and(|peer| peer.to_canonical().is_loopback()) {
-        return refuse(
-            "no token is configured, so /v1 is served on this machine only; set admin.token_file to change that",
-        );
-    }
+/// Returns whether the token is the password of HTTP Basic authentication. That permits only reads, because a browser
+/// also adds the password to requests from other sites' pages.
+fn has_password(token: &Token, headers: &HeaderMap) -> bool {
+    let pair = credentials(headers, "basic ").and_then(|text| BASE64_STANDARD.decode(text).ok()).unwrap_or_default();
+    pair.splitn(2, |byte| *byte == b':').nth(1).is_some_and(|password| token.matches(password.trim_ascii()))
+}
 
-    let host = local_host(headers, "set admin.token_file and send the token")?;
+/// Returns the refusal of a read, which makes a browser ask for the token.
+fn password_prompt() -> Response {
+    let message = "only requests for localhost on the proxy's machine need no token: send the contents of \
+                   admin.token_file as 'Authorization: Bearer <token>', or enter it as the password with any user name";
+    let mut response = ApiError::new(StatusCode::UNAUTHORIZED, message).into_response();
+
+    response.headers_mut().append(header::WWW_AUTHENTICATE, HeaderValue::from_static("Basic realm=\"roompin\""));
+    response
+}
+
+fn check_local(peer: Option<IpAddr>, headers: &HeaderMap) -> Result<(), ApiError> {
+    let refuse = |why: String| ApiError::new(StatusCode::FORBIDDEN, why);
+
+    let host = local_host(peer, headers)
+        .map_err(|why| refuse(format!("{why}; set admin.token_file and send the token to allow such requests")))?;
     let same_origin = match headers.get(header::ORIGIN).map(|origin| origin.to_str()) {
         None => true,
         Some(Ok(origin)) => origin.split_once("://").is_some_and(|(_, origin)| Some(origin) == host),
@@ -107,25 +120,26 @@ fn check_local(peer: Option<IpAddr>, headers: &HeaderMap) -> Result<(), ApiError
         return Ok(());
     }
 
-    refuse("refused: this request was sent by a page from another origin")
+    Err(refuse("refused: this request was sent by a page from another origin".into()))
 }
 
-/// Returns the `Host` of a request that is addressed to this machine. `remedy` completes the error message.
-fn local_host<'a>(headers: &'a HeaderMap, remedy: &str) -> Result<Option<&'a str>, ApiError> {
-    let is_forwarded = |names: &HeaderValue| memchr::memmem::find(names.as_bytes(), b"roompin-").is_some();
-    let why = match headers.get(header::HOST).map(HeaderValue::to_str) {
-        _ if headers.get_all("cdn-loop").iter().any(is_forwarded) => {
-            format!("the request came through the proxy's public port; {remedy} to use that port")
-        }
-        // A request without `Host` comes from an HTTP/1.0 client. Browsers always send the header.
-        None => return Ok(None),
-        Some(Ok(host)) if is_loopback_host(host) && headers.get_all(header::HOST).iter().count() == 1 => {
-            return Ok(Some(host));
-        }
-        Some(_) => format!("the request must be for localhost, 127.0.0.1 or [::1]; {remedy} to use other names"),
-    };
+/// Returns the `Host` of a local request, or the reason why the request is not local.
+fn local_host(peer: Option<IpAddr>, headers: &HeaderMap) -> Result<Option<&str>, &'static str> {
+    if !peer.map(|peer| peer.to_canonical()).is_some_and(|ip| ip == Ipv4Addr::LOCALHOST || ip == Ipv6Addr::LOCALHOST) {
+        return Err("no token is configured, so /v1 is served on this machine only");
+    }
 
-    Err(ApiError::new(StatusCode::FORBIDDEN, why))
+    let is_forwarded = |names: &HeaderValue| memchr::memmem::find(names.as_bytes(), b"roompin-").is_some();
+    if headers.get_all("cdn-loop").iter().any(is_forwarded) {
+        return Err("the request came through the proxy's public port");
+    }
+
+    match headers.get(header::HOST).map(HeaderValue::to_str) {
+        // A request without `Host` comes from an HTTP/1.0 client. Browsers always send the header.
+        None => Ok(None),
+        Some(Ok(host)) if is_loopback_host(host) && headers.get_all(header::HOST).iter().count() == 1 => Ok(Some(host)),
+        Some(_) => Err("the request must be for localhost, 127.0.0.1 or [::1]"),
+    }
 }
 
 /// Returns whether a `Host` value, ignoring its port, is `localhost` or a loopback address.
@@ -199,6 +213,7 @@ mod tests {
         assert_eq!(from("::1"), 200);
         assert_eq!(from("::ffff:127.0.0.1"), 200);
         assert_eq!(from("192.0.2.1"), 403);
+        assert_eq!(from("127.0.0.6"), 403);
         assert_eq!(status(check_local(None, &headers(&[host]))), 403);
     }
 }

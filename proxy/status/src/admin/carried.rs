@@ -39,7 +39,6 @@ impl Carry for AdminState {
             haproxy: _,
             // The next process has its own configuration, files and clients.
             token: _,
-            is_loopback: _,
             scans: _,
             live: _,
             overrides: _,

@@ -1,6 +1,6 @@
 //! Operator overrides and authentication on the admin port, and `/readyz` during startup.
 
-use std::{fs, time::Duration};
+use std::{fs, net::IpAddr, time::Duration};
 
 use tokio::time::Instant;
 
@@ -39,6 +39,37 @@ async fn marking_a_shard_down_leaves_it_no_tunnel_that_was_still_opening() {
 }
 
 #[tokio::test]
+async fn other_machines_read_only_metrics_and_health_without_the_token() {
+    let a = stub("a").await;
+    let proxy = TestProxy::start(&fixed([&a])).await;
+    fs::write(proxy.file("token"), "correct-horse-battery").unwrap();
+    assert!(proxy.reload(&format!("{WITH_TOKEN}{}", fixed([&a]))).await);
+    proxy.visit("board").await;
+
+    let client = reqwest::Client::builder().no_proxy().local_address(IpAddr::from([127, 0, 0, 6])).build().unwrap();
+    let get = |path: &str| client.get(proxy.admin_url(path));
+    let status = async |request: reqwest::RequestBuilder| request.send().await.unwrap().status().as_u16();
+
+    for path in ["/", "/v1/rooms", "/v1/rooms/board", "/v1/explain?room=board", "/v1/stream", "/v1/status"] {
+        assert_eq!(status(get(path)).await, 401, "{path}");
+        assert_eq!(status(get(path).bearer_auth("guess")).await, 403, "{path}");
+        assert_eq!(status(get(path).basic_auth("correct-horse-battery", Some("guess"))).await, 401, "{path}");
+        assert_eq!(status(get(path).bearer_auth("correct-horse-battery")).await, 200, "{path}");
+        assert_eq!(status(get(path).basic_auth("", Some("correct-horse-battery"))).await, 200, "{path}");
+    }
+    for path in ["/healthz", "/readyz", "/metrics"] {
+        assert_eq!(status(get(path)).await, 200, "{path}");
+    }
+
+    let refusal = get("/").send().await.unwrap();
+    assert!(refusal.headers().get_all("www-authenticate").iter().any(|scheme| scheme == "Basic realm=\"roompin\""));
+
+    // A browser would also send the password with a form on another site.
+    let drain = client.post(proxy.admin_url("/v1/shards/a/drain")).basic_auth("", Some("correct-horse-battery"));
+    assert_eq!(status(drain).await, 401);
+}
+
+#[tokio::test]
 async fn writes_need_the_token_and_reload_rotates_it() {
     let a = stub("a").await;
     let body = format!("{WITH_TOKEN}{}", fixed([&a]));
@@ -53,7 +84,7 @@ async fn writes_need_the_token_and_reload_rotates_it() {
     assert_eq!(drain(None).await, 401);
     assert_eq!(drain(Some("guess")).await, 403);
     assert_eq!(proxy.admin_request("POST", "/v1/reload").await.status, 401);
-    assert_eq!(proxy.shard("a").await["state"], "ready", "reads need no token, and nothing has changed");
+    assert_eq!(proxy.shard("a").await["state"], "ready", "local reads need no token, and nothing has changed");
     assert_eq!(drain(Some("correct-horse-battery")).await, 200);
     for path in ["/healthz", "/readyz", "/metrics", "/v1/rooms"] {
         assert_eq!(proxy.admin_request("GET", path).await.status, 200, "{path}");

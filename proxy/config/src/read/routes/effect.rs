@@ -4,7 +4,7 @@ use std::collections::HashSet;
 
 use crate::{Admin, Peer, Redirect, Route, RouteAction, Tls, address::loops_back_to, section::Section};
 
-/// The paths of the admin port that a route may expose without `admin.token_file` or `allow`, because their responses
+/// The paths of the admin port that a route may expose without `admin.token_file`, because their responses
 /// are the same for every client.
 const PUBLIC_ADMIN_PATHS: [&str; 3] = ["/healthz", "/readyz", "/metrics"];
 /// Maximum number of an earlier route's hosts or paths with which a later route is compared. It bounds the time that
@@ -81,7 +81,5 @@ pub(super) fn check_admin_port(s: &Section<'_>, route: &Route, admin: &Admin) {
     if admin.token_file.is_none() {
         let paths = PUBLIC_ADMIN_PATHS.join(", ");
         s.error("to", format!("is the admin port; set admin.token_file, or limit the route to {paths}"));
-    } else if route.allow.is_none() {
-        s.warn("to", "is the admin port, which is not meant for users; restrict the route with allow");
     }
 }

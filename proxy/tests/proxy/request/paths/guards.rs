@@ -106,8 +106,8 @@ async fn admin_port_is_not_local_through_a_route_or_under_another_name() {
     assert!(proxy.reload(&config_for_shards(&[("s1", stub.addr)], WITH_TOKEN)).await);
     for (to, host, expected) in [
         (proxy.admin(), "localhost", 200),
-        (proxy.admin(), "rebound.example", 403),
-        (outer.front(), "localhost", 403),
+        (proxy.admin(), "rebound.example", 401),
+        (outer.front(), "localhost", 401),
         (outer.front(), "meet.example\r\nAuthorization: Bearer a-long-enough-token", 200),
     ] {
         assert_eq!(status(to, "GET /v1/shards", host).await, expected, "{host}");
