@@ -102,7 +102,7 @@ impl Options {
         let (max_pins, single_replica, rules) = (self.max_pins, self.replicas == 1, Rules::default());
         let settings = format!(
             "rooms: {{ ttl: {TTL_S}s, max_pins: {max_pins} }}\n\
-             probes: {{ tcp: {{ interval: 500ms, timeout: 500ms, rise: 2, fall: 3 }} }}\n\
+             probes: {{ http: off, tcp: {{ interval: 500ms, timeout: 500ms, rise: 2, fall: 3 }} }}\n\
              snapshot: {{ path: @NAME@.pins, interval: 1s }}\nshutdown: {{ drain_delay: 500ms, drain_window: 1s }}\n"
         );
         let ttl_ms = TTL_S * 1_000;

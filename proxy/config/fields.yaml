@@ -539,7 +539,7 @@
   about: Consecutive failures that mark a shard as down.
 - path: probes.http
   shape: switch
-  default: "[`/http-bind`](configuration/probes.md#default-checks), unless you configure a check"
+  default: "[`on`](configuration/probes.md#default-checks), unless `tcp` is `off`"
   values: section, `off`
   haproxy: "`option httpchk`"
   about: Check that sends a `GET` request.
@@ -549,7 +549,7 @@
   haproxy: "`port`"
   about: Another port to check, without TLS or a PROXY header.
 - path: probes.http.path
-  default: "`/`"
+  default: "`/http-bind`, or `/` if you set `port`, or an `expect` without 200"
   values: URL path
   haproxy: "`http-check send`"
   about: Path to request. `/` checks only the web server, and `/http-bind` also checks Prosody.
@@ -565,10 +565,10 @@
   haproxy: "`http-check expect`"
   about: Statuses that count as a success, such as `[200, 204]`.
 - path: probes.http.optional
-  default: "`false`"
+  default: "`true` for the default path `/http-bind`"
   values: boolean
   about: >-
-    Tolerates shards that lack the path, as the [default check](configuration/probes.md#default-checks) does.
+    Counts a 4xx status other than 429 as a success, for shards that lack the path.
 - path: probes.http.interval
   default: "`2s`"
   values: duration

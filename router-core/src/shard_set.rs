@@ -34,18 +34,6 @@ pub struct ReportedAgentState {
     pub down: Option<String>,
 }
 
-/// The origin of [`Shard::check_problem`].
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
-pub enum CheckProblem {
-    /// A diagnosis has found a setting that does not suit the shard.
-    Diagnosed,
-    /// A health check fails or times out.
-    Failed,
-    /// An optional health check fails, which has no effect because it has never passed.
-    Ignored,
-}
-
 /// The effective state of one shard, combined from all sources.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Shard {
@@ -96,7 +84,8 @@ pub struct Shard {
     /// no local check shows that they have ended, and the shard has been neither set down nor removed on purpose.
     pub(crate) is_working: bool,
     pub(crate) is_last_resort: bool,
-    pub(crate) check_problem_kind: Option<CheckProblem>,
+    /// Whether `check_problem` names a setting that does not suit the shard.
+    pub is_diagnosed: bool,
     pub(crate) responsiveness: Responsiveness,
     pub(crate) slowness: Option<String>,
     /// Hash of the name, used for rendezvous hashing.
@@ -138,12 +127,6 @@ impl Shard {
     #[must_use]
     pub fn is_withdrawn_by_agent(&self) -> bool {
         self.agent.as_ref().and_then(|agent| agent.admin).is_some_and(|admin| admin != AgentAdmin::Ready)
-    }
-
-    /// Returns the origin of `check_problem`.
-    #[must_use]
-    pub fn check_problem_kind(&self) -> Option<CheckProblem> {
-        self.check_problem_kind
     }
 
     /// Returns a description if the shard accepts this replica's connections, but fails to respond in time.

@@ -31,7 +31,7 @@ const DETECTION_TIMEOUT: Duration = Duration::from_secs(20);
 /// Interval between requests for the shards' states.
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 /// Configuration for measuring requests. Health checks would accumulate while a proxy is paused and distort its turns.
-const RARE_CHECKS: &str = "probes: {tcp: {interval: 1h}}\n";
+const RARE_CHECKS: &str = "probes: {http: off, tcp: {interval: 1h}}\n";
 
 /// Options of the `shards` command.
 #[derive(Args, Clone, Debug)]

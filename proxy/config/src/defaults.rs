@@ -147,11 +147,8 @@ pub const FALL: u32 = 3;
 /// The grace period is long enough for a web server to restart, and short compared with the 10 to 30 s interruption
 /// caused by moving a room to another shard.
 pub const PROBE_GRACE: Duration = secs(5);
-/// Path of an HTTP check that is configured without one. Every Jitsi web server serves it, whereas `/about/health`
-/// requires signal-sidecar.
-pub const PROBE_PATH: &str = "/";
-/// Path that is checked if no health check is configured. The web server forwards it to Prosody, so the check covers
-/// both components that a conference needs.
+/// Path of the HTTP check. The web server forwards it to Prosody, so the check covers both components that a
+/// conference needs.
 pub const BOSH_PATH: &str = "/http-bind";
 /// The status range that HAProxy's `option httpchk` accepts.
 pub const PROBE_EXPECT: (u16, u16) = (200, 399);
@@ -292,8 +289,7 @@ impl Default for Upstream {
 
 impl Default for Probes {
     fn default() -> Self {
-        let http = HttpProbe { path: BOSH_PATH.into(), may_lack: true, ..HttpProbe::default() };
-        Self { tcp: Some(ProbeTiming::default()), http: Some(http), agent: None, grace: PROBE_GRACE }
+        Self { tcp: Some(ProbeTiming::default()), http: Some(HttpProbe::default()), agent: None, grace: PROBE_GRACE }
     }
 }
 
@@ -307,10 +303,10 @@ impl Default for HttpProbe {
     fn default() -> Self {
         Self {
             timing: ProbeTiming::default(),
-            path: PROBE_PATH.into(),
+            path: BOSH_PATH.into(),
             host: None,
             expect: vec![PROBE_EXPECT],
-            may_lack: false,
+            may_lack: true,
         }
     }
 }

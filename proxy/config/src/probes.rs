@@ -10,7 +10,7 @@ pub struct Probes {
     /// TCP connect check. Enabled by default unless `http` is configured. An agent check does not replace it: failed
     /// connections to an agent are ignored, so an agent check alone would never detect a dead shard.
     pub tcp: Option<ProbeTiming>,
-    /// HTTP GET check. If no health check is configured, it requests `/http-bind`; otherwise it is disabled by default.
+    /// HTTP GET check. Enabled by default unless `tcp` is off.
     pub http: Option<HttpProbe>,
     /// HAProxy agent check, for shards with an agent port. Enabled by default if there is such a shard.
     pub agent: Option<ProbeTiming>,
@@ -51,14 +51,14 @@ pub struct ProbeTiming {
 pub struct HttpProbe {
     /// Interval, timeout and thresholds.
     pub timing: ProbeTiming,
-    /// Path to request, such as `/about/health`. Default `/`, which every Jitsi web server serves.
+    /// Path to request, such as `/about/health`. Default `/http-bind`.
     pub path: String,
     /// `Host` header to send. `None`: the shard's name.
     pub host: Option<String>,
     /// Accepted status codes, as inclusive ranges. Default 200–399, as HAProxy's `option httpchk`.
     pub expect: Vec<(u16, u16)>,
-    /// Whether a shard is allowed not to serve `path`. If so, failed checks count only after the shard has passed one
-    /// check. This is set for the default check, which runs when no health check is configured.
+    /// Whether a shard is allowed not to serve `path`, so that a 4xx status counts as a success. This is set for the
+    /// default path.
     pub may_lack: bool,
 }
 

@@ -178,7 +178,6 @@ impl HandOver {
             generation: self.generation,
             shards: in_use.map(|shard| (shard.name.clone(), shard.addresses.to_vec())).collect(),
             incomplete: !router.is_complete(),
-            checked: router.shards_with_optional_path(),
             pid: std::process::id().try_into().ok(),
         }
     }

@@ -89,11 +89,10 @@ impl Predecessor {
         };
 
         match this.receive_message().await? {
-            Message::Welcome { version, generation, shards, incomplete, checked, pid } => {
+            Message::Welcome { version, generation, shards, incomplete, pid } => {
                 this.pid = pid.unwrap_or(this.pid);
                 this.has_complete_pins = !incomplete;
                 this.in_use = shards;
-                this.released.checked = checked;
                 tracing::info!(pid = this.pid, version, "taking over from the running process");
                 this.generation = generation + 1;
             }

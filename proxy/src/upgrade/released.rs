@@ -47,8 +47,6 @@ pub(super) async fn send(
 /// The state that an old process has sent in messages.
 #[derive(Default)]
 pub(super) struct ReleasedState {
-    /// The shards that have passed the optional HTTP check.
-    pub(super) checked: Vec<ShardName>,
     /// The shards that are down, or `None` if the old process sends sections.
     pub(super) down: Option<Vec<ShardName>>,
     pub(super) records: Vec<TransferredRecord>,
@@ -68,13 +66,6 @@ impl ReleasedState {
     pub(super) fn check_results(&self, probes: &Probes) -> Vec<ShardInput> {
         let mut results = Vec::new();
         let Some(down) = &self.down else { return results };
-
-        // Failures of the optional check count only after a success.
-        if probes.http.as_ref().is_some_and(|probe| probe.may_lack) {
-            for shard in &self.checked {
-                results.push(ShardInput::Probed { shard: shard.clone(), probe: ProbeKind::Http, result: Ok(()) });
-            }
-        }
 
         for probe in [ProbeKind::Tcp, ProbeKind::Http] {
             let fall = probes.timing(probe).map_or(0, |timing| timing.fall as usize);

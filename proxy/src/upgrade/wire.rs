@@ -87,9 +87,6 @@ pub(crate) enum Message {
         /// Whether the pin table may lack recent rooms. Earlier releases neither send nor read this field.
         #[serde(default, skip_serializing_if = "std::ops::Not::not")]
         incomplete: bool,
-        /// Shards that have passed the optional HTTP check. Only for releases without sections.
-        #[serde(default, skip_serializing_if = "Vec::is_empty")]
-        checked: Vec<ShardName>,
         /// The sender's process ID. The socket's credentials name the process that first listened on it.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         pid: Option<i32>,

@@ -15,7 +15,7 @@ use super::{Port, TestProxy, fixed, poll_until, stub, until};
 
 /// Health check settings that tolerate a stub whose thread is starved of CPU. Stricter checks would mark it down and
 /// move its rooms. A stub that has stopped is still detected after a few seconds.
-const TOLERANT_HEALTH_CHECKS: &str = "probes: {tcp: {interval: 1s, timeout: 1s, rise: 1, fall: 3}}\n";
+const TOLERANT_HEALTH_CHECKS: &str = "probes: {http: off, tcp: {interval: 1s, timeout: 1s, rise: 1, fall: 3}}\n";
 
 /// The shards and replicas that a test runs.
 pub(crate) struct TestCluster {

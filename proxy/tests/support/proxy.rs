@@ -26,7 +26,7 @@ pub(crate) const TEST_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Health checks that detect a failure within half a second, without a grace period.
 pub(crate) const FAST_HEALTH_CHECKS: &str =
-    "probes: {grace: 0s, tcp: {interval: 150ms, timeout: 150ms, rise: 1, fall: 2}}\n";
+    "probes: {grace: 0s, http: off, tcp: {interval: 150ms, timeout: 150ms, rise: 1, fall: 2}}\n";
 
 /// Configuration of an admin port that requires the token stored in the file `token`.
 pub(crate) const WITH_TOKEN: &str = "admin: {address: \"@ADMIN@\", token_file: token}\n";

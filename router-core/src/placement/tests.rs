@@ -14,7 +14,7 @@ fn shards(list: &[(&str, u32)]) -> ShardSet {
     let names: Vec<_> = list.iter().map(|(name, _)| ShardName::new(name).unwrap()).collect();
     let shard = |(id, (name, &(_, weight))): (u16, (&ShardName, &(&str, u32)))| Shard {
         check_problem: None,
-        check_problem_kind: None,
+        is_diagnosed: false,
         fitness: crate::shard_set::Fitness::Fit,
         id: ShardId(id),
         name: name.clone(),

@@ -197,29 +197,20 @@ impl ShardRecord {
         let Some(probe) = &mut self.probes[kind as usize] else { return };
 
         let was_down = probe.is_down();
-        if let Err(failure) = &mut result {
-            let is_optional = kind == ProbeKind::Http && self.settings.http_may_lack;
-            if is_optional && !probe.optional_failure_counts(failure) {
-                return;
-            }
-
-            // Connections also time out if a listen queue is full. The last shard gets the benefit of the doubt,
-            // because its rooms have nowhere to go.
-            if failure.sign == Sign::Silent && is_last && !was_down {
-                failure.sign = Sign::Slow;
-            }
+        // Connections also time out if a listen queue is full. The last shard gets the benefit of the doubt, because
+        // its rooms have nowhere to go.
+        if let Err(failure) = &mut result
+            && failure.sign == Sign::Silent
+            && is_last
+            && !was_down
+        {
+            failure.sign = Sign::Slow;
         }
 
         probe.record(result);
         if probe.is_down() && !was_down {
             self.recovers_until = None;
         }
-    }
-
-    /// Returns whether the HTTP check is optional, and has succeeded at least once.
-    pub(super) fn has_optional_path(&self) -> bool {
-        let probe = self.probes[ProbeKind::Http as usize].as_ref();
-        self.settings.http_may_lack && probe.is_some_and(|probe| probe.check.verdict().is_some())
     }
 
     /// Stores a diagnosis. If no health check is enabled, the diagnosis is discarded, because nothing would ever clear
@@ -231,11 +222,6 @@ impl ShardRecord {
 
     /// Applies reloaded settings.
     pub(super) fn set_settings(&mut self, settings: RegistrySettings) {
-        if settings.http_may_lack && !self.settings.http_may_lack {
-            // The HTTP check has switched to a different, optional path, so its earlier results do not apply.
-            self.probes[ProbeKind::Http as usize] = None;
-        }
-
         self.settings = settings;
         for (probe, counts) in self.probes.iter_mut().zip(settings.counts) {
             *probe = Probe::with_counts(probe.take(), counts);

@@ -183,9 +183,6 @@ pub struct RegistrySettings {
     /// agent check, the results are its `up` and `down` reports. `None` disables that kind of check and discards its
     /// earlier results, since no later result could correct them.
     pub counts: ByKind<Option<(u32, u32)>>,
-    /// Whether a shard may lack the path that the HTTP check requests. If so, failures of that check count only after
-    /// it has succeeded once.
-    pub http_may_lack: bool,
     /// Time for which rooms keep waiting for their own shard after an outage of all shards, measured from the recovery
     /// of the first shard. Health checks detect recoveries one at a time, so the first shard would otherwise get all
     /// rooms.
@@ -200,7 +197,6 @@ impl Default for RegistrySettings {
     fn default() -> Self {
         Self {
             counts: [Some((2, 3)), Some((2, 3)), Some((1, 1))],
-            http_may_lack: false,
             recovery: Duration::from_secs(8),
             grace: Duration::ZERO,
         }

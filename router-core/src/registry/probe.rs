@@ -7,9 +7,6 @@ use crate::health::RiseFall;
 
 /// Maximum length of a stored failure reason, in characters. Reasons contain text received from the network.
 const MAX_REASON: usize = 200;
-/// Number of consecutive failures on an optional path that has never succeeded, after which the shard is assumed not to
-/// have that path. This takes about 20 s with the default health checks.
-const MAX_INITIAL_FAILURES: u32 = 10;
 
 /// A health check's verdict, and its latest error.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -19,12 +16,9 @@ pub(super) struct Probe {
     /// Counts only the failures that a busy shard does not cause.
     outage: RiseFall,
     pub(super) error: String,
-    /// Whether the shard is assumed not to have the checked path.
+    /// These two are unused, but a rollback to 0.4.0 discards the results without them.
     lacks_path: bool,
-    /// Number of consecutive failures that were ignored because the optional path has never succeeded.
     ignored_failures: u32,
-    /// The current failure, and the reason why it does not count.
-    pub(super) ignored_failure: Option<String>,
 }
 
 impl Probe {
@@ -35,7 +29,6 @@ impl Probe {
             error: String::new(),
             lacks_path: false,
             ignored_failures: 0,
-            ignored_failure: None,
         }
     }
 
@@ -54,15 +47,10 @@ impl Probe {
 
     /// Records one result.
     pub(super) fn record(&mut self, result: Result<(), ProbeFailure>) {
-        self.ignored_failure = None;
-        if result.is_ok() {
-            self.ignored_failures = 0;
-        }
-
         self.check.record(result.is_ok());
         self.outage.record(result.as_ref().err().is_none_or(|failure| failure.sign == Sign::Slow));
         if let Err(failure) = result {
-            self.error = truncate_reason(&failure.why);
+            self.error = failure.why.chars().take(MAX_REASON).collect();
         }
     }
 
@@ -83,40 +71,6 @@ impl Probe {
 
     /// Returns whether there are enough results for this replica to vote.
     pub(super) fn has_verdict(&self) -> bool {
-        self.lacks_path || self.check.verdict().is_some()
+        self.check.verdict().is_some()
     }
-
-    /// Handles a failed HTTP check of a path that the shard may lack. Returns whether the failure counts against the
-    /// shard, which it does only if an earlier check has succeeded.
-    ///
-    /// While it is unknown whether the path exists, this replica does not vote, and replicas that have seen a success
-    /// decide. A response that the path does not exist counts as a success: the shard may run a version without that
-    /// path, and would otherwise stay down forever. Failures after such a response do count, because the response may
-    /// have come from Prosody, in which case they show that Prosody has stopped responding.
-    pub(super) fn optional_failure_counts(&mut self, failure: &ProbeFailure) -> bool {
-        if failure.sign == Sign::NoPage {
-            *self = Self::new(self.check.counts());
-            self.check.record(true);
-            return false;
-        }
-
-        let has_succeeded = self.check.verdict().is_some();
-        if !has_succeeded {
-            self.lacks_path |= self.ignored_failures >= MAX_INITIAL_FAILURES;
-            self.ignored_failures = self.ignored_failures.saturating_add(1);
-        }
-
-        let (_, fall) = self.check.counts();
-        if !has_succeeded && self.ignored_failures >= fall {
-            let why = truncate_reason(&failure.why);
-            self.ignored_failure =
-                Some(format!("HTTP probe: {why}; ignored because it is optional and has never passed"));
-        }
-        has_succeeded
-    }
-}
-
-/// Limits the length of a reason, which contains text received from the network.
-fn truncate_reason(reason: &str) -> String {
-    reason.chars().take(MAX_REASON).collect()
 }

@@ -23,11 +23,6 @@ impl Registry {
         }
     }
 
-    /// See [`crate::router::Router::shards_with_optional_path`].
-    pub(crate) fn shards_with_optional_path(&self) -> impl Iterator<Item = &ShardName> {
-        self.entries.iter().filter(|(_, entry)| entry.has_optional_path()).map(|(name, _)| name)
-    }
-
     /// Returns this replica's vote on each shard, where `true` means down or removed. A removed shard is included as
     /// long as `matters` returns `true` for the shard or another replica reports the shard as up.
     pub(crate) fn local_votes(

@@ -39,10 +39,4 @@ impl Router {
         let rooms = |id| self.table.rooms_on(id);
         registry.local_votes(now, |id| rooms(id) > 0).map(|(id, name, down)| (name, down, rooms(id))).collect()
     }
-
-    /// Returns the shards on which the optional HTTP check has succeeded at least once, so that its failures count.
-    #[must_use]
-    pub fn shards_with_optional_path(&self) -> Vec<ShardName> {
-        self.registry().shards_with_optional_path().cloned().collect()
-    }
 }

@@ -16,29 +16,33 @@ const MAX_GRACE: Duration = Duration::from_secs(60);
 const MAX_PATH: usize = 1024;
 
 pub(super) fn read(mut s: Section<'_>, shards: &Shards, jitsi: Option<&Jitsi>) -> (Probes, ProbePorts) {
-    let unconfigured = ["http", "tcp", "agent"].into_iter().all(|kind| s.field(kind).is_none());
+    let (tcp_switch, http_switch) = (s.switch("tcp"), s.switch("http"));
+    let is_tcp_off = matches!(tcp_switch, Switch::Off);
     let mut ports = ProbePorts::default();
 
-    let mut http = match s.switch("http") {
+    let mut tcp = None;
+    if let Switch::On(mut section) = tcp_switch {
+        ports.tcp = port(&mut section);
+        tcp = Some(timing(&mut section));
+    }
+
+    // A configured HTTP check of the shard's own port covers what the TCP check would find.
+    let mut needs_tcp = !is_tcp_off;
+    let mut http = match http_switch {
         Switch::On(mut section) => {
             ports.http = port(&mut section);
-            Some(http(section))
+            needs_tcp &= ports.http.is_some();
+            Some(http(section, ports.http.is_some(), jitsi))
         }
-        Switch::Absent if unconfigured => default_http(jitsi),
+        Switch::Absent if !is_tcp_off => {
+            Some(HttpProbe { timing: tcp.clone().unwrap_or_default(), path: bosh_path(jitsi), ..HttpProbe::default() })
+        }
         Switch::Off | Switch::Absent => None,
     };
     if let Some((http, jitsi)) = http.as_mut().zip(jitsi) {
         http.host.get_or_insert_with(|| jitsi.domain.clone());
     }
-
-    let tcp = match s.switch("tcp") {
-        Switch::On(mut section) => {
-            ports.tcp = port(&mut section);
-            Some(timing(&mut section))
-        }
-        Switch::Absent if unconfigured || http.is_none() || ports.http.is_some() => Some(ProbeTiming::default()),
-        Switch::Off | Switch::Absent => None,
-    };
+    let tcp = tcp.or_else(|| needs_tcp.then(ProbeTiming::default));
 
     let has_agents = shards.has_agents();
     let agent = match s.switch("agent") {
@@ -51,12 +55,8 @@ pub(super) fn read(mut s: Section<'_>, shards: &Shards, jitsi: Option<&Jitsi>) -
     (Probes { tcp, http, agent, grace }, ports)
 }
 
-fn default_http(jitsi: Option<&Jitsi>) -> Option<HttpProbe> {
-    let mut http = Probes::default().http?;
-    if let Some(jitsi) = jitsi {
-        http.path = jitsi.path_of(&http.path);
-    }
-    Some(http)
+fn bosh_path(jitsi: Option<&Jitsi>) -> String {
+    jitsi.map_or_else(|| defaults::BOSH_PATH.into(), |jitsi| jitsi.path_of(defaults::BOSH_PATH))
 }
 
 fn port(s: &mut Section<'_>) -> Option<u16> {
@@ -79,20 +79,25 @@ fn timing(s: &mut Section<'_>) -> ProbeTiming {
     timing
 }
 
-fn http(mut s: Section<'_>) -> HttpProbe {
+fn http(mut s: Section<'_>, has_port: bool, jitsi: Option<&Jitsi>) -> HttpProbe {
     let timing = timing(&mut s);
     let expect = s.list("expect", MAX_RANGES, Field::statuses);
     if expect.as_ref().is_some_and(Vec::is_empty) && s.all_valid(&["expect"]) {
         s.error("expect", "must accept at least one status");
     }
 
+    let expect = expect.map_or(vec![defaults::PROBE_EXPECT], |all| all.into_iter().map(|(_, range)| range).collect());
+
+    // Prosody responds on the shard's own port, and with 200.
+    let can_check_prosody = !has_port && expect.iter().any(|(first, last)| (*first..=*last).contains(&200));
+    let checks_prosody = can_check_prosody && s.field("path").is_none();
+
     HttpProbe {
         timing,
-        path: s.read("path", defaults::PROBE_PATH.into(), path),
+        path: s.read("path", if checks_prosody { bosh_path(jitsi) } else { "/".into() }, path),
         host: s.optional("host", host),
-        expect: expect
-            .map_or(vec![defaults::PROBE_EXPECT], |ranges| ranges.into_iter().map(|(_, range)| range).collect()),
-        may_lack: s.read("optional", false, Field::boolean),
+        expect,
+        may_lack: s.read("optional", checks_prosody, Field::boolean),
     }
 }
 
@@ -112,5 +117,37 @@ fn host(field: &Field<'_>) -> Result<String, String> {
     match text.parse::<http::uri::Authority>() {
         Ok(authority) if !authority.as_str().contains('@') => Ok(text.to_owned()),
         _ => Err("must be a host name with an optional port".into()),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::path::Path;
+
+    use crate::Config;
+
+    #[test]
+    fn prosody_is_checked_unless_the_file_says_otherwise() {
+        for (probes, expected) in [
+            ("{}", "tcp /video/http-bind? 2s"),
+            ("{agent: on}", "tcp /video/http-bind? 2s"),
+            ("{tcp: {interval: 5s}}", "tcp /video/http-bind? 5s"),
+            ("{http: {interval: 5s}}", "/video/http-bind? 5s"),
+            ("{http: {expect: 200}}", "/video/http-bind? 2s"),
+            ("{http: {optional: false}}", "/video/http-bind 2s"),
+            ("{http: {expect: 401}}", "/ 2s"),
+            ("{http: {port: 6000}}", "tcp / 2s"),
+            ("{http: {path: /}}", "/ 2s"),
+            ("{http: off}", "tcp"),
+            ("{tcp: off}", ""),
+        ] {
+            let site = "shards: {static: [{name: a, address: '192.0.2.1:80'}]}\njitsi: {domain: a.test, path: /video}";
+            let read = Config::parse(&format!("{site}\nprobes: {probes}"), Path::new("")).unwrap().config.probes;
+
+            let mark = |is_optional| if is_optional { "?" } else { "" };
+            let http = read.http.map(|it| format!("{}{} {:?}", it.path, mark(it.may_lack), it.timing.interval));
+            let checks: Vec<_> = read.tcp.map(|_| "tcp".to_owned()).into_iter().chain(http).collect();
+            assert_eq!(checks.join(" "), expected, "{probes}");
+        }
     }
 }

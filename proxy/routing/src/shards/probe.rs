@@ -295,6 +295,7 @@ async fn check_periodically(
                     log_agent_problem(shard, &mut agent_problem, Some(error.to_string()));
                     (Err(error), None)
                 }
+                Err(error) if check.tolerates(&error) => (Ok(()), Some(Ok(()))),
                 Err(error) => {
                     let sign = classify(&error, check, context, id, has_responded);
                     let failure = ProbeFailure { why: error.to_string(), sign };
@@ -315,13 +316,11 @@ async fn check_periodically(
                 }
             }
 
-            if !check.is_ignored(&result) {
-                let should_notify_replicas = observations.is_some() && timing.fast && pace.is_falling(&timing);
-                if should_notify_replicas {
-                    context.failure_reports.confirm(shard);
-                }
-                (context.events)(ProbeEvent { shard: shard.clone(), kind: check.kind(), result, elapsed });
+            let should_notify_replicas = observations.is_some() && timing.fast && pace.is_falling(&timing);
+            if should_notify_replicas {
+                context.failure_reports.confirm(shard);
             }
+            (context.events)(ProbeEvent { shard: shard.clone(), kind: check.kind(), result, elapsed });
         }
 
         let jitter = 1.0 + JITTER * (2.0 * rand::random::<f64>() - 1.0);

@@ -275,7 +275,6 @@ pub fn registry_settings(probes: &Probes) -> RegistrySettings {
 
     RegistrySettings {
         counts: ProbeKind::ALL.map(|kind| probes.timing(kind).map(|timing| (timing.rise, timing.fall))),
-        http_may_lack: probes.http.as_ref().is_some_and(|probe| probe.may_lack),
         recovery: rises.max().unwrap_or_default().saturating_add(PROPAGATION_DELAY).min(MAX_RECOVERY_DELAY),
         grace: probes.grace,
     }

@@ -26,7 +26,7 @@ use proxy_routing::{
 };
 use router_core::{
     shard::ShardState,
-    shard_set::{CheckProblem, Shard},
+    shard_set::Shard,
 };
 use serde::Serialize;
 
@@ -198,7 +198,7 @@ impl ShardFacts<'_> {
     pub(super) fn is_in_redirect_loop(&self) -> bool {
         let obstacle = self.assessment.as_ref().and_then(|it| it.seen.obstacle());
         matches!(obstacle, Some(Obstacle::Login(300..=399)))
-            && self.shard.check_problem_kind() == Some(CheckProblem::Diagnosed)
+            && self.shard.is_diagnosed
     }
 
     pub(super) fn health(&self) -> Option<&Health> {

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use proxy_base::metrics::CheckFailure;
 use proxy_meetings::{meeting_check::LOOP_CURE, shard_module::Status};
-use router_core::{shard::ShardState, shard_set::CheckProblem};
+use router_core::shard::ShardState;
 
 use super::{
     Facts, Finding, Settings,
@@ -135,8 +135,7 @@ fn check_state(settings: &Settings, facts: &ShardFacts<'_>) -> Option<Finding> {
         (Some(problem), _) => {
             // Without a `jitsi` section, the server may not run Jitsi and so have no `/http-bind` for the health check.
             // The problem is then usually only informational.
-            let is_ignored = shard.check_problem_kind() == Some(CheckProblem::Ignored);
-            let severity = if settings.jitsi.is_some() || is_ignored { Warning } else { Info };
+            let severity = if settings.jitsi.is_some() { Warning } else { Info };
             severity.finding("health_check", problem, cure_for(facts))
         }
         (None, _) => return None,
@@ -164,7 +163,7 @@ fn check_speed(facts: &ShardFacts<'_>) -> Option<Finding> {
 
 /// Returns the cure for a shard that fails its health checks, or is silent.
 fn cure_for(facts: &ShardFacts<'_>) -> &'static str {
-    let is_diagnosed = facts.shard.check_problem_kind() == Some(CheckProblem::Diagnosed);
+    let is_diagnosed = facts.shard.is_diagnosed;
     let failure = facts.check_failure.unwrap_or(CheckFailure::Prosody);
     if is_diagnosed && failure != CheckFailure::Request {
         return "Change that setting, and reload. If it is correct, check the location in the shard's nginx.";

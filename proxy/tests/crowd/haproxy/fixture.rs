@@ -16,7 +16,7 @@ use crate::support::{
 };
 
 /// Health check settings that do not mark a stub down just because the machine is busy.
-const TOLERANT_HEALTH_CHECKS: &str = "probes: {tcp: {interval: 1s, timeout: 1s, rise: 1, fall: 5}}\n";
+const TOLERANT_HEALTH_CHECKS: &str = "probes: {http: off, tcp: {interval: 1s, timeout: 1s, rise: 1, fall: 5}}\n";
 
 /// One of the published HAProxy configurations for Jitsi Meet.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

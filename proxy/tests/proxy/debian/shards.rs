@@ -111,7 +111,7 @@ async fn mismatches_are_reported_with_the_setting_that_corrects_them() {
         (("tls", ""), "", "down", "the port expects TLS: set shards.tls", ("tls", TLS)),
         (("tls", ""), WITH_HOST, "down", "status 400; the port expects TLS: set shards.tls", ("tls", TLS)),
         (("plain", TLS), "", "down", "or remove shards.tls", ("plain", "")),
-        (("plain", TLS), "probes: {tcp: {}}", "down", "or remove shards.tls", ("plain", "")),
+        (("plain", TLS), "probes: {http: off, tcp: {}}", "down", "or remove shards.tls", ("plain", "")),
         (("plain_proxy", ""), "", "down", "set shards.send_proxy: v1", ("plain_proxy", "send_proxy: v1")),
         (("tls_proxy", TLS), "", "down", "set shards.send_proxy: v1", ("tls_proxy", TLS_PROXY)),
         (("tls_proxy", ""), "", "down", "send_proxy: v1; the port expects TLS", ("tls_proxy", TLS_PROXY)),

@@ -29,12 +29,11 @@ async fn server(port: &Port, status: u16) -> Arc<AtomicU16> {
 }
 
 #[tokio::test]
-async fn optional_check_reports_the_latest_error_and_fails_after_a_404() {
+async fn default_check_fails_from_the_start_on_a_5xx_status_but_not_on_404() {
     let port = Port::reserve();
     let status = server(&port, 502).await;
-    let probes = "probes: {http: {path: /http-bind, optional: true, interval: 500ms}}\n";
-    let proxy = TestProxy::for_shards(&[("a", port.address())], probes).await;
-    until_status(&proxy, 1, "status 502; ignored").await;
+    let proxy = TestProxy::for_shards(&[("a", port.address())], "probes: {}\n").await;
+    until_status(&proxy, 2, "a: the shard is down: HTTP probe: status 502").await;
 
     status.store(404, Relaxed);
     until_status(&proxy, 0, "has no /http-bind").await;

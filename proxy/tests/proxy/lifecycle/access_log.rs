@@ -93,7 +93,7 @@ async fn access_setting_selects_the_logged_requests() {
 async fn failed_request_logs_one_line() {
     let a = stub("a").await;
     let shards = fixed([&a]);
-    let more = "probes: {tcp: {interval: 10s, fall: 9}}\nupstream: {connect_attempts: 1}\n";
+    let more = "probes: {http: off, tcp: {interval: 10s, fall: 9}}\nupstream: {connect_attempts: 1}\n";
     let proxy = TestProxy::start(&format!("{shards}{more}")).await;
     proxy.visit("Sekrit1").await;
     proxy.until_logged(&["roompin_access", "status=200"]).await;

@@ -11,7 +11,7 @@ async fn agent_state_applies_until_the_agent_changes_it() {
     let (a, b) = (StubShard::start_with("a", any, options).await.unwrap(), stub("b").await);
     let proxy = TestProxy::start(&format!(
         "shards: {{static: [{{name: a, address: \"{}\", agent_port: {}, weight: 50}}, {{name: b, address: \"{}\"}}]}}\n\
-         probes: {{tcp: {{}}, agent: {{interval: 100ms, timeout: 100ms, rise: 1, fall: 1}}}}\n",
+         probes: {{http: off, tcp: {{}}, agent: {{interval: 100ms, timeout: 100ms, rise: 1, fall: 1}}}}\n",
         a.addr,
         a.agent_addr().unwrap().port(),
         b.addr

@@ -11,7 +11,7 @@ use crate::support::{
     wire::{get, upgrade},
 };
 
-const PROBES: &str = "probes: {tcp: {interval: 150ms, timeout: 150ms, rise: 1, fall: 1}}\n";
+const PROBES: &str = "probes: {http: off, tcp: {interval: 150ms, timeout: 150ms, rise: 1, fall: 1}}\n";
 
 /// Validates the metrics with Prometheus's own checker.
 async fn assert_well_formed(metrics: Metrics) {

@@ -135,7 +135,7 @@ async fn reload_through_the_api_responds_with_the_result() {
 async fn reload_changes_health_checks_and_their_thresholds() {
     let (a, port) = (stub("a").await, Port::reserve());
     let b = StubShard::start("b", port.address()).await.unwrap();
-    let with = |probes: &str| format!("{}probes: {{tcp: {probes}}}\n", fixed([&a, &b]));
+    let with = |probes: &str| format!("{}probes: {{http: off, tcp: {probes}}}\n", fixed([&a, &b]));
     let [off, quick, slow_rise, fast] = [
         with("off"),
         with("{interval: 100ms, timeout: 100ms, rise: 1, fall: 1}"),

@@ -96,7 +96,7 @@ async fn shard_is_healthy_and_serves_if_only_its_last_address_responds() {
     let dead = [(); 63].map(|()| DeadPort::refusing());
     let addresses: Vec<_> = dead.iter().map(|port| port.address).chain([live.addr]).collect();
     let shards = format!("shards: {{static: [{{name: s1, addresses: {}}}]}}\n", yaml_list(&addresses));
-    let proxy = TestProxy::start(&format!("{shards}probes: {{tcp: {{interval: 500ms}}}}")).await;
+    let proxy = TestProxy::start(&format!("{shards}probes: {{http: off, tcp: {{interval: 500ms}}}}")).await;
     proxy.until_metrics("a successful probe", |all| all.sum("roompin_probe_results_total", "\"ok\"") > 0.0).await;
     for room in ["a", "b", "c", "d"] {
         assert_eq!(proxy.tunnel(room).await.shard_name().await, "s1");

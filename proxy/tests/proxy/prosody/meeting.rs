@@ -24,7 +24,7 @@ const MAX_ROOMS: usize = 24;
 async fn start() -> ([Prosody; 2], TestProxy) {
     let shards: [Prosody; 2] = tokio::join!(Prosody::start("shard-1"), Prosody::start("shard-2")).into();
     let addresses = shards.each_ref().map(|shard| (shard.name(), shard.address()));
-    let probes = "probes: { grace: 0s, tcp: {interval: 200ms, timeout: 200ms, rise: 1, fall: 2} }\n";
+    let probes = "probes: { grace: 0s, http: off, tcp: {interval: 200ms, timeout: 200ms, rise: 1, fall: 2} }\n";
     let proxy = TestProxy::for_shards(&addresses, probes).await;
     (shards, proxy)
 }

@@ -44,7 +44,7 @@ async fn pinned_room_gets_503_until_its_shard_is_down_then_moves() {
     // The reservation keeps other tests from listening on the port after the shard has stopped.
     let port = Port::reserve();
     let (a, b) = (StubShard::start("a", port.address()).await.unwrap(), stub("b").await);
-    let more = "probes: {grace: 0s, tcp: {interval: 1s, timeout: 500ms, rise: 1, fall: 2}}\n\
+    let more = "probes: {grace: 0s, http: off, tcp: {interval: 1s, timeout: 500ms, rise: 1, fall: 2}}\n\
                 upstream: {connect_attempts: 1}\n";
     let proxy = TestProxy::for_shards(&[("a", a.addr), ("b", b.addr)], more).await;
     proxy.put("standup", "a").await;
@@ -75,7 +75,7 @@ async fn pinned_room_gets_503_until_its_shard_is_down_then_moves() {
 #[tokio::test]
 async fn short_shard_restart_fails_no_request() {
     let port = Port::reserve();
-    let slow_checks = "probes: { tcp: { interval: 10s, timeout: 1s, fall: 9 } }\n";
+    let slow_checks = "probes: { http: off, tcp: { interval: 10s, timeout: 1s, fall: 9 } }\n";
     let proxy = TestProxy::for_shards(&[("s1", port.address())], slow_checks).await;
     let room = "/http-bind?room=a";
     let mut requests = JoinSet::new();

@@ -150,7 +150,7 @@ async fn successor_stopped_by_sigterm_is_not_replaced() {
 async fn shard_that_is_down_stays_down_after_upgrade() {
     let (a, b) = (stub("a").await, stub("b").await);
     // Health checks are so slow that the new process cannot detect the failure by itself during the test.
-    let probes = "probes: {tcp: {interval: 1s, timeout: 1s, rise: 1, fall: 3}}\n";
+    let probes = "probes: {http: off, tcp: {interval: 1s, timeout: 1s, rise: 1, fall: 3}}\n";
     let body = format!("{}{probes}{UPGRADE_SOCKET}upstream: {{connect_attempts: 1}}\n", fixed([&a, &b]));
     let proxy = TestProxy::start(&body).await;
     let mut upgrades = Upgrades::default();
@@ -167,7 +167,7 @@ async fn shard_that_is_down_stays_down_after_upgrade() {
 async fn shard_that_goes_down_during_an_upgrade_stays_down() {
     let a = stub("a").await;
     // Both processes have only the TCP check, because the result of a check that is switched off is discarded.
-    let probes = "probes: {tcp: {interval: 1s, timeout: 1s, rise: 3, fall: 1}}\n";
+    let probes = "probes: {http: off, tcp: {interval: 1s, timeout: 1s, rise: 3, fall: 1}}\n";
     let mut proxy = TestProxy::start(&format!("{}{probes}{UPGRADE_SOCKET}", fixed([&a]))).await;
 
     // The new process waits for DNS after it has received the old one's state. Its own health checks are too slow to
@@ -176,7 +176,7 @@ async fn shard_that_goes_down_during_an_upgrade_stays_down() {
     dns.host("web.test", 1, &["127.0.0.1"]);
     dns.set_behaviour("web.test", DnsBehaviour::ServFail);
     let source = format!("{{host: web.test, port: {}, shard: a, servers: [\"{}\"]}}", a.addr.port(), dns.address());
-    let probes = "probes: {tcp: {interval: 1m, timeout: 1s, rise: 3, fall: 3}}\n";
+    let probes = "probes: {http: off, tcp: {interval: 1m, timeout: 1s, rise: 3, fall: 3}}\n";
     proxy.write(&format!("shards: {{dns: [{source}]}}\n{probes}{UPGRADE_SOCKET}"));
 
     let mut upgrades = Upgrades::default();

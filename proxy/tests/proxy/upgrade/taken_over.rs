@@ -96,7 +96,7 @@ async fn evacuation_continues_after_an_upgrade_and_its_moves_are_recorded() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn rooms_of_a_dead_shard_move_at_once_if_the_upgrade_removes_it() {
     let (a, b) = (stub("a").await, stub("b").await);
-    let settings = format!("probes: {{tcp: {{interval: 100ms}}, grace: 0s}}\n{UPGRADE_SOCKET}");
+    let settings = format!("probes: {{http: off, tcp: {{interval: 100ms}}, grace: 0s}}\n{UPGRADE_SOCKET}");
     let proxy = TestProxy::start(&format!("{}{settings}", fixed([&a, &b]))).await;
 
     proxy.put("standup", "a").await;

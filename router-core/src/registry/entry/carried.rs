@@ -19,6 +19,7 @@ pub(crate) struct CarriedShard {
     addresses: Vec<SocketAddr>,
     visibility: Visibility,
     probes: ByKind<Option<Probe>>,
+    /// Unused, but a rollback to 0.4.0 discards the item without it.
     is_http_optional: bool,
     agent: Option<ReportedAgentState>,
     diagnosis: Option<Diagnosis>,
@@ -50,8 +51,8 @@ impl ShardRecord {
             was_reached,
             start_fault,
             call_fault,
-            settings,
             // The next process has its own configuration and discovery.
+            settings: _,
             id: _,
             seed: _,
             source: _,
@@ -77,7 +78,7 @@ impl ShardRecord {
             addresses: addresses.to_vec(),
             visibility: visibility.converted(&convert),
             probes: probes.clone(),
-            is_http_optional: settings.http_may_lack,
+            is_http_optional: true,
             agent: agent.clone(),
             diagnosis: diagnosis.clone(),
             silent_since: silent_since.map(&convert),
@@ -102,7 +103,7 @@ impl ShardRecord {
             addresses: _,
             visibility,
             mut probes,
-            is_http_optional,
+            is_http_optional: _,
             mut agent,
             diagnosis,
             silent_since,
@@ -135,9 +136,7 @@ impl ShardRecord {
         self.start_fault = start_fault.converted(&convert);
         self.call_fault = call_fault.converted(&convert);
 
-        let settings = self.settings;
-        self.settings.http_may_lack = is_http_optional;
-        self.set_settings(settings);
+        self.set_settings(self.settings);
     }
 
     /// Stops waiting for a shard that only pins refer to, because another process had already removed it.

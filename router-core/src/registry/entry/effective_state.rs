@@ -7,7 +7,7 @@ use crate::{
     agent_check::{AgentAdmin, AgentWeight, MAX_WEIGHT},
     registry::{ProbeKind, ShardEvent, ShardOverride, Votes, newcomers::Visibility},
     shard::ShardState,
-    shard_set::{CheckProblem, Fitness, Shard},
+    shard_set::{Fitness, Shard},
     time::Timestamp,
 };
 
@@ -54,17 +54,6 @@ impl ShardRecord {
     /// Returns the reason why this replica reports the shard as down.
     pub(super) fn local_failure(&self) -> Option<String> {
         self.check_error().or_else(|| self.reason_to_move())
-    }
-
-    /// See [`Shard::check_problem`].
-    fn check_problem(&self) -> Option<(CheckProblem, String)> {
-        if let Some(problem) = self.check_error().or_else(|| self.advice()).or_else(|| self.slowness()) {
-            let kind = if self.diagnosis.is_some() { CheckProblem::Diagnosed } else { CheckProblem::Failed };
-            return Some((kind, problem));
-        }
-
-        let ignored = self.probes().find_map(|(_, probe)| probe.ignored_failure.clone())?;
-        Some((CheckProblem::Ignored, ignored))
     }
 
     fn advice(&self) -> Option<String> {
@@ -159,7 +148,7 @@ impl ShardRecord {
             verdicts.extend(failures.into_iter().flatten().map(|why| (ShardState::Down, why)));
         }
 
-        let (check_problem_kind, check_problem) = self.check_problem().unzip();
+        let check_problem = self.check_error().or_else(|| self.advice()).or_else(|| self.slowness());
         let state = verdicts.iter().map(|v| v.0).max().unwrap_or_default();
         let strictest = verdicts.into_iter().filter(|v| v.0 == state).map(|v| v.1);
         let why = match state {
@@ -212,7 +201,7 @@ impl ShardRecord {
             agent: self.agent.clone(),
             why,
             check_problem,
-            check_problem_kind,
+            is_diagnosed: self.diagnosis.is_some(),
             fitness: self.fitness.clone().unwrap_or_default(),
             agent_port: self.agent_port,
             labels: self.labels.clone(),

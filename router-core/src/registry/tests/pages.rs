@@ -1,16 +1,6 @@
-//! Tests of HTTP health checks with an optional path, and with slow responses.
-
-use proptest::prelude::*;
+//! Tests of HTTP health checks and their diagnoses.
 
 use super::*;
-
-/// Creates a registry as if no health checks were configured, so the HTTP check's path is optional.
-fn with_optional_path(shards: &[&str]) -> Fixture {
-    let settings = RegistrySettings { http_may_lack: true, ..RegistrySettings::default() };
-    let mut fixture = Fixture { registry: Registry::new(settings), now: 1000 };
-    fixture.list("dns", &shards.iter().map(|s| spec(s, 80)).collect::<Vec<_>>());
-    fixture
-}
 
 impl Fixture {
     fn http_check(&mut self, shard: &str, failure: Option<Sign>) {
@@ -29,10 +19,8 @@ impl Fixture {
 }
 
 #[test]
-fn optional_path_marks_shard_down_after_first_success() {
-    let mut fixture = with_optional_path(&["a", "b"]);
-    fixture.http_check("a", Some(Sign::Down));
-    fixture.http_check("a", None);
+fn failures_count_from_the_first_check() {
+    let mut fixture = Fixture::with(&["a", "b"]);
     fixture.http_checks("a", 2, Some(Sign::Down));
     assert_eq!(fixture.state("a"), Ready);
     fixture.http_check("a", Some(Sign::Down));
@@ -45,40 +33,8 @@ fn optional_path_marks_shard_down_after_first_success() {
 }
 
 #[test]
-fn configured_path_counts_failures_from_the_start() {
-    let mut fixture = Fixture::with(&["a", "b"]);
-    fixture.http_checks("a", 3, Some(Sign::NoPage));
-    assert_eq!(fixture.state("a"), Down);
-}
-
-/// A replica that has just started does not vote, and leaves the decision to replicas on which the check has succeeded.
-/// If the check never succeeds, the replica eventually votes anyway.
-#[test]
-fn replica_does_not_vote_until_it_knows_whether_path_exists() {
-    let mut fixture = with_optional_path(&["a", "b"]);
-    fixture.probe("a", ProbeKind::Tcp, true);
-    fixture.http_checks("a", 10, Some(Sign::Down));
-    assert_eq!(fixture.local_vote("a"), None);
-    fixture.http_check("a", Some(Sign::Down));
-    assert_eq!(fixture.local_vote("a"), Some(false));
-    let mut fixture = with_optional_path(&["a", "b"]);
-    fixture.probe("a", ProbeKind::Tcp, true);
-    fixture.http_check("a", Some(Sign::NoPage));
-    assert_eq!(fixture.local_vote("a"), Some(false));
-}
-
-#[test]
-fn switching_to_optional_path_discards_earlier_results() {
-    let mut fixture = Fixture::with(&["a", "b"]);
-    fixture.http_check("a", None);
-    fixture.registry.set_settings(RegistrySettings { http_may_lack: true, ..RegistrySettings::default() });
-    fixture.http_checks("a", 20, Some(Sign::Down));
-    assert_eq!(fixture.state("a"), Ready);
-}
-
-#[test]
 fn diagnosis_is_shown_and_only_a_fatal_one_marks_the_shard_down() {
-    let mut fixture = with_optional_path(&["a", "b"]);
+    let mut fixture = Fixture::with(&["a", "b"]);
     let diagnose = |fixture: &mut Fixture, is_fatal: Option<bool>| {
         let diagnosis = is_fatal.map(|is_fatal| Diagnosis { advice: "set x".into(), is_fatal });
         fixture.input(ShardInput::Diagnosed { shard: name("a"), diagnosis });
@@ -95,28 +51,6 @@ fn diagnosis_is_shown_and_only_a_fatal_one_marks_the_shard_down() {
     fixture.registry.set_settings(RegistrySettings { counts: [None; 3], ..RegistrySettings::default() });
     assert_eq!(fixture.state("a"), Ready);
     assert_eq!(diagnose(&mut fixture, Some(true)), (Ready, "no problem found".into()));
-}
-
-proptest! {
-    /// A shard whose optional path has never succeeded is up. After a success, it goes down on three consecutive
-    /// failures. It comes back up after two successes, or when it responds that the path does not exist, because a
-    /// version without the path would otherwise stay down forever. That response counts as a success.
-    #[test]
-    fn optional_path_failures_count_only_after_success(results in prop::collection::vec(0..6usize, 1..80)) {
-        let mut fixture = with_optional_path(&["a", "b"]);
-        let (mut has_succeeded, mut down, mut failures, mut successes) = (false, false, 0, 0);
-        for result in results {
-            let sign = [None, None, Some(Sign::Down), Some(Sign::Down), Some(Sign::Silent), Some(Sign::NoPage)][result];
-            fixture.http_check("a", sign);
-            match sign {
-                None => (has_succeeded, failures, successes) = (true, 0, successes + 1),
-                Some(Sign::NoPage) => (has_succeeded, down, failures, successes) = (true, false, 0, 0),
-                Some(_) => (failures, successes) = (failures + 1, 0),
-            }
-            down = has_succeeded && failures >= 3 || down && successes < 2;
-            prop_assert_eq!(fixture.state("a"), if down { Down } else { Ready });
-        }
-    }
 }
 
 #[test]

@@ -26,10 +26,9 @@ impl Check {
         }
     }
 
-    /// Returns whether the result is ignored because the path is optional and the shard does not serve it.
-    pub(super) fn is_ignored(&self, result: &Result<(), ProbeError>) -> bool {
-        let lacks_page = result.as_ref().is_err_and(|error| error.sign() == Sign::NoPage);
-        lacks_page && matches!(self, Self::Http(probe) if probe.may_lack)
+    /// Returns whether the error counts as a success, because it only says that the shard lacks an optional path.
+    pub(super) fn tolerates(&self, error: &ProbeError) -> bool {
+        error.sign() == Sign::NoPage && matches!(self, Self::Http(probe) if probe.may_lack)
     }
 
     /// Returns whether an error of this check comes from the web server. On another path or port, it may be the verdict
