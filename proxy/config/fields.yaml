@@ -660,11 +660,9 @@
     If `false`, rooms with the same name [share a shard](configuration/rooms.md#rooms-without-a-tenant) regardless of
     their tenant.
 - path: rooms.fail_over_to_drained
-  default: "`false`"
+  default: "`true`"
   values: boolean
-  about: >-
-    Makes drained shards the [last resort](configuration/rooms.md#the-last-resort) for the rooms of failed shards.
-    `init` and the controller set `true`.
+  about: Makes drained shards the [last resort](configuration/rooms.md#the-last-resort) for the rooms of failed shards.
 - path: rooms.key_file
   default: built-in
   values: file
@@ -722,14 +720,14 @@
     because a failure would reload the page.
 - path: tunnels.rejoin
   shape: switch
-  default: "`off`"
+  default: "`true` if `jitsi` is set"
   values: section, `true`, `off`
   about: >-
     The [silent rejoin](../moving-rooms.md#silent-rejoin) of a moved room, without a reload. `true` is short for
     `muc_domains: auto`.
 - path: tunnels.rejoin.muc_domains
   shape: list
-  default: none, which disables the rejoin
+  default: "`auto` if `jitsi` is set"
   values: "`auto`, or DNS names"
   about: >-
     The shards' `hosts.muc` values, without a tenant. With a list, clients of any version are asked to rejoin. `auto`
@@ -844,7 +842,7 @@
     Maximum idle time between requests. It should exceed your load balancer's idle timeout: 60 s for ingress-nginx and
     AWS, 90 s for Traefik, and 600 s for Google Cloud.
 - path: front.http2_keepalive
-  default: "`10s`, or `keepalive` if set"
+  default: "`10s`"
   values: duration
   haproxy: "`timeout http-keep-alive`"
   about: Maximum idle time of an HTTP/2 connection. It can safely be below your load balancer's idle timeout.

@@ -10,7 +10,7 @@ use ipnet::{IpNet, Ipv4Net, Ipv6Net};
 use router_core::bans::Bans;
 
 use crate::{
-    AccessLog, Admin, Config, Front, HttpProbe, Log, LogFormat, ProbeTiming, Probes, Rejoin, Rooms, Shards, Shutdown,
+    AccessLog, Admin, Config, Extensions, Front, HttpProbe, Log, LogFormat, ProbePorts, ProbeTiming, Probes, Rejoin, Rooms, Shards, Shutdown,
     TlsVersion, Tunnels, Upstream,
 };
 
@@ -240,6 +240,20 @@ impl Default for Front {
             deny_file: None,
             response_headers: Vec::new(),
             error_page: None,
+        }
+    }
+}
+
+impl Default for Extensions {
+    fn default() -> Self {
+        Self {
+            jitsi: None,
+            shard_module: None,
+            probe_ports: ProbePorts::default(),
+            is_rejoin_automatic: false,
+            request_headers: Vec::new(),
+            http2_keepalive: HTTP2_KEEPALIVE,
+            fail_over_to_drained: true,
         }
     }
 }

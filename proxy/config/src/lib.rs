@@ -136,7 +136,7 @@ impl Config {
 
 /// Further settings of the configuration file. They are kept outside [`Config`], because adding a field to that struct
 /// would break programs written for earlier releases.
-#[derive(Clone, Debug, Default)]
+#[derive(Clone, Debug)]
 pub struct Extensions {
     /// The `jitsi` section; `None` disables the meeting check.
     pub jitsi: Option<Jitsi>,
@@ -148,8 +148,8 @@ pub struct Extensions {
     pub is_rejoin_automatic: bool,
     /// `front.request_headers`: headers to set on every request to a shard. An empty value removes the header.
     pub request_headers: Vec<(http::HeaderName, http::HeaderValue)>,
-    /// `front.http2_keepalive`: maximum idle time of an HTTP/2 connection. `None` means `front.keepalive`.
-    pub http2_keepalive: Option<std::time::Duration>,
+    /// `front.http2_keepalive`: maximum idle time of an HTTP/2 connection.
+    pub http2_keepalive: std::time::Duration,
     /// `rooms.fail_over_to_drained`: whether a drained shard is the last resort for the rooms of failed shards.
     pub fail_over_to_drained: bool,
 }

@@ -61,7 +61,7 @@ pub(crate) fn config(root: &mut Section<'_>) -> (Config, Extensions) {
     let routes = routes::read(root, &listen, &admin, tls.as_ref());
     let mut front_section = root.section("front");
     let request_headers = front::request_headers(&mut front_section);
-    let http2_keepalive = front::http2_keepalive(&mut front_section);
+    let http2_keepalive = front_section.duration("http2_keepalive", defaults::HTTP2_KEEPALIVE, SECOND, HOUR);
     let front = front::read(front_section, &listen, &routes);
 
     let jitsi = Jitsi::read(root);
@@ -69,7 +69,7 @@ pub(crate) fn config(root: &mut Section<'_>) -> (Config, Extensions) {
     let (tunnels, is_rejoin_automatic) = tunnels(root.section("tunnels"), jitsi.is_some());
 
     let mut rooms_section = root.section("rooms");
-    let fail_over_to_drained = rooms_section.read("fail_over_to_drained", false, Field::boolean);
+    let fail_over_to_drained = rooms_section.read("fail_over_to_drained", true, Field::boolean);
 
     let is_alone = cluster.is_none();
     let mut config = Config {

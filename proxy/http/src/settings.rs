@@ -57,7 +57,7 @@ impl Settings {
 
         Ok(Self {
             front: config.front.clone(),
-            http2_keepalive: extensions.http2_keepalive.unwrap_or(config.front.keepalive),
+            http2_keepalive: extensions.http2_keepalive,
             shard_headers: extensions.request_headers.clone(),
             room_parameters: [&config.rooms.parameter]
                 .into_iter()

@@ -114,16 +114,6 @@ fn redirect(field: &Field<'_>) -> Result<Option<u16>, String> {
     }
 }
 
-/// Reads `http2_keepalive`. Without it, an explicit `keepalive` applies to HTTP/2 too.
-pub(super) fn http2_keepalive(s: &mut Section<'_>) -> Option<Duration> {
-    let is_inherited = s.field("http2_keepalive").is_none() && s.field("keepalive").is_some();
-    if is_inherited {
-        return None;
-    }
-
-    Some(s.duration("http2_keepalive", defaults::HTTP2_KEEPALIVE, SECOND, HOUR))
-}
-
 /// Reads `request_headers`, which the public [`Front`] has no field for.
 pub(super) fn request_headers(s: &mut Section<'_>) -> Vec<(HeaderName, HeaderValue)> {
     for (name, field) in s.entries("request_headers", usize::MAX) {

@@ -12,10 +12,14 @@ const AUTOMATIC: &str = "auto";
 /// Reads the field from the `tunnels` section. Also returns whether the domains come from the shards' `config.js`.
 pub(super) fn read(tunnels: &mut Section<'_>, has_jitsi: bool) -> (Rejoin, bool) {
     let is_switch = tunnels.field("rejoin").is_some_and(|field| field.text().is_ok());
-    let Switch::On(mut s) = tunnels.switch("rejoin") else { return (Rejoin::default(), false) };
+    let mut s = match tunnels.switch("rejoin") {
+        Switch::On(section) => section,
+        Switch::Absent => return (Rejoin::default(), has_jitsi),
+        Switch::Off => return (Rejoin::default(), false),
+    };
 
     let mut muc_domains = s.values("muc_domains", MAX_DOMAINS, domain);
-    let is_automatic = is_switch || muc_domains == [AUTOMATIC];
+    let is_automatic = is_switch || muc_domains == [AUTOMATIC] || has_jitsi && s.field("muc_domains").is_none();
     if is_automatic {
         muc_domains.clear();
     }
@@ -55,16 +59,16 @@ mod tests {
     }
 
     #[test]
-    fn switch_makes_the_rejoin_automatic_and_sections_keep_their_meaning() {
+    fn rejoin_is_automatic_unless_it_is_off_or_has_a_list() {
         for (rejoin, expected) in [
             ("true", Ok(("", true))),
             ("on", Ok(("", true))),
             ("{muc_domains: auto, mobile_apps: true}", Ok(("", true))),
             ("off", Ok(("", false))),
-            ("", Ok(("", false))),
-            ("{}", Ok(("", false))),
+            ("", Ok(("", true))),
+            ("{}", Ok(("", true))),
             ("{muc_domains: []}", Ok(("", false))),
-            ("{mobile_apps: true}", Ok(("", false))),
+            ("{mobile_apps: true}", Ok(("", true))),
             ("{muc_domains: MUC.test}", Ok(("muc.test", false))),
             ("{muc_domains: [auto, muc.test]}", Err("tunnels.rejoin.muc_domains")),
             ("muc.test", Err("tunnels.rejoin")),
@@ -77,6 +81,7 @@ mod tests {
     #[test]
     fn automatic_rejoin_needs_the_meeting_check() {
         assert_eq!(read("true", "off"), Err("tunnels.rejoin".into()));
+        assert_eq!(read("", "off"), Ok((String::new(), false)));
         assert!(read("{muc_domains: muc.test}", "off").is_ok());
     }
 }

@@ -264,7 +264,7 @@ async fn idle_connection_ends_early_unless_a_longer_time_is_configured() {
     };
 
     let cases = ["", "keepalive: 1m", "http2_keepalive: 1m", "keepalive: 1m, http2_keepalive: 1s"];
-    assert_eq!(futures_util::future::join_all(cases.map(stays_open)).await, [false, true, true, false]);
+    assert_eq!(futures_util::future::join_all(cases.map(stays_open)).await, [false, false, true, false]);
 }
 
 #[tokio::test]
