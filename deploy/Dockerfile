@@ -28,6 +28,8 @@ COPY LICENSE /LICENSE
 # A new Docker volume takes its owner from the image, so the proxy can write its configuration and state to volumes here.
 COPY --chown=65532:65532 --from=build /empty /etc/roompin
 COPY --chown=65532:65532 --from=build /empty /var/lib/roompin
+# The pins survive the replacement of a container, and a read-only root file system.
+VOLUME /var/lib/roompin
 USER 65532:65532
 # Client traffic, health checks and metrics (of both programs), and replication between proxies.
 EXPOSE 8080 9090 7946

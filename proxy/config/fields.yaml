@@ -484,7 +484,7 @@
 
 - path: snapshot
   shape: switch
-  default: "`on` under systemd, otherwise `off`"
+  default: "[`on`](configuration.md#snapshot)"
   values: section, `off`
   about: "[Saves the pins to disk](configuration.md#snapshot), so that rooms keep their shards across a restart."
 - path: snapshot.path

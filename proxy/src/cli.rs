@@ -306,10 +306,10 @@ fn summarise_meetings(config: &Config, extensions: &Extensions, out: &mut impl W
 
 /// Prints how the service differs from the summary, if `check` itself does not run under systemd.
 fn summarise_systemd(settings: &[&str], out: &mut impl Write) -> io::Result<()> {
-    let (relocated, enabled): (Vec<&str>, Vec<&str>) = settings.iter().partition(|it| **it == "snapshot.path");
+    let (relocated, enabled): (Vec<&str>, Vec<&str>) = settings.iter().partition(|it| it.starts_with("snapshot"));
 
     if !relocated.is_empty() {
-        writeln!(out, "  systemd  keeps the pins in its StateDirectory instead, usually /var/lib/roompin")?;
+        writeln!(out, "  systemd  keeps the pins in its StateDirectory, usually /var/lib/roompin")?;
     }
     if !enabled.is_empty() {
         writeln!(out, "  systemd  enables by default: {}", enabled.join(", "))?;

@@ -52,6 +52,9 @@ impl Fleet {
             let _ = writeln!(text, "cluster: {{ listen: \"{peer}\", peers: [{all}], key_file: \"{dir}/key\" }}");
         }
         let log = if self.access_log { "log: { access: requests }\n" } else { "log: { level: warn, access: off }\n" };
+        if !self.extra_config.contains("snapshot:") {
+            text.push_str("snapshot: off\n");
+        }
         text + log + &self.extra_config.replace("@NAME@", &Self::name(number))
     }
 

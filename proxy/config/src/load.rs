@@ -178,7 +178,7 @@ pub(crate) fn read_source(source: &str, path: &Path, report: &Report) -> Option<
 fn with_root<T>(source: &str, path: &Path, report: &Report, read: impl FnOnce(&mut Section<'_>) -> T) -> Option<T> {
     let root = node::parse(source).map_err(|(at, message)| report.error(at, "", message)).ok()?;
     let base = path.parent().unwrap_or(Path::new(""));
-    let mut section = Section::root(&root, Context { report, base })?;
+    let mut section = Section::root(&root, Context { report, base, file: path })?;
     Some(read(&mut section))
 }
 

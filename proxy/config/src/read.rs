@@ -12,6 +12,7 @@ mod rejoin;
 mod relays;
 mod routes;
 mod shards;
+mod snapshot;
 mod systemd;
 mod tls;
 mod upgrade;
@@ -25,10 +26,9 @@ use tracing_subscriber::EnvFilter;
 use self::{
     listen::{conflict_message, conflicts, listen},
     prefer::parameter,
-    systemd::systemd_default,
 };
 use crate::{
-    AccessLog, Admin, Config, Extensions, Jitsi, Log, LogFormat, Rooms, ShardModule, Shards, Shutdown, Snapshot,
+    AccessLog, Admin, Config, Extensions, Jitsi, Log, LogFormat, Rooms, ShardModule, Shards, Shutdown,
     Tunnels, Upstream, ban, defaults, haproxy_names, list_file,
     report::clip,
     secret,
@@ -39,8 +39,6 @@ use crate::{
 /// Maximum number of patterns for banned rooms. Longer lists belong in `rooms.banned_file`.
 const MAX_BANNED: usize = 1000;
 const MAX_PARAMETERS: usize = 16;
-/// Name of the snapshot in systemd's state directory.
-const SNAPSHOT_FILE: &str = "pins";
 
 /// Reads the whole file. Invalid fields get their default values, and their errors are added to the report.
 pub(crate) fn config(root: &mut Section<'_>) -> (Config, Extensions) {
@@ -85,7 +83,7 @@ pub(crate) fn config(root: &mut Section<'_>) -> (Config, Extensions) {
         shards,
         admin,
         haproxy_names: haproxy_names::read(root.section("metrics")),
-        snapshot: snapshot(root),
+        snapshot: snapshot::read(root, !without_shards),
         cluster,
         haproxy: None,
         media: None,
@@ -256,27 +254,6 @@ fn admin(mut s: Section<'_>, listen: &[(Option<Field<'_>>, SocketAddr)], without
         s.error("address", conflict_message(admin.address, name, *other));
     }
     admin
-}
-
-fn snapshot(root: &mut Section<'_>) -> Option<Snapshot> {
-    let mut s = match root.switch("snapshot") {
-        Switch::On(section) => section,
-        Switch::Off => return None,
-        Switch::Absent => {
-            let path = systemd_default(root, "snapshot", "STATE_DIRECTORY")?.join(SNAPSHOT_FILE);
-            return Some(Snapshot { path, interval: defaults::SNAPSHOT_INTERVAL });
-        }
-    };
-
-    let interval = s.duration("interval", defaults::SNAPSHOT_INTERVAL, SECOND, HOUR);
-    if s.field("path").is_some() {
-        return Some(Snapshot { path: s.output("path")?, interval });
-    }
-
-    // The same configuration must work with and without systemd. Under systemd, the snapshot goes into the state
-    // directory, because the sandbox makes the configuration's directory read-only.
-    let directory = systemd_default(&s, "snapshot.path", "STATE_DIRECTORY").unwrap_or_else(|| s.context.base.into());
-    Some(Snapshot { path: directory.join(SNAPSHOT_FILE), interval })
 }
 
 fn shutdown(mut s: Section<'_>, is_alone: bool) -> Shutdown {

@@ -17,6 +17,7 @@ pub(crate) struct Context<'a> {
     pub(crate) report: &'a Report,
     /// Directory of the file, against which relative paths are resolved.
     pub(crate) base: &'a Path,
+    pub(crate) file: &'a Path,
 }
 
 /// A value and its path in the configuration.

@@ -54,8 +54,8 @@ pub(crate) struct ProxyResponse {
 }
 
 impl TestProxy {
-    /// Starts a proxy with the configuration `body` and waits until it is ready. The `listen` and `admin` fields are
-    /// added if missing, and `@LISTEN@` and `@ADMIN@` are replaced with the reserved addresses.
+    /// Starts a proxy with the configuration `body` and waits until it is ready. Missing `listen`, `admin` and
+    /// `snapshot` fields are added, and `@LISTEN@` and `@ADMIN@` are replaced with the reserved addresses.
     pub(crate) async fn start(body: &str) -> Self {
         let mut proxy = Self::launch(body);
         proxy.ready().await;
@@ -339,7 +339,9 @@ pub(crate) fn config_for_shards(shards: &[(&str, SocketAddr)], more: &str) -> St
 fn configuration(listen: SocketAddr, admin: SocketAddr, body: &str) -> String {
     let open = if admin.ip().is_loopback() { "admin: {address: \"@ADMIN@\"}\n" } else { WITH_TOKEN };
     let only_media = body.contains("media:") && !body.contains("shards:");
-    let defaults = [("listen:", if only_media { "" } else { "listen: [\"@LISTEN@\"]\n" }), ("admin:", open)];
+    let listen_field = if only_media { "" } else { "listen: [\"@LISTEN@\"]\n" };
+    // With a snapshot, a test could not show that a restarted proxy has received its pins from elsewhere.
+    let defaults = [("listen:", listen_field), ("admin:", open), ("snapshot:", "snapshot: off\n")];
     let missing =
         defaults.map(|(field, text)| if body.lines().any(|line| line.starts_with(field)) { "" } else { text });
     let text = missing.concat() + body;

@@ -37,7 +37,7 @@ fn sections_without_a_path_use_the_directories_of_systemd() {
     assert!(stdout.contains("/state/pins every 5s") && stdout.contains("/runtime/upgrade.sock"), "{output:?}");
 
     let by_hand = command.env_remove("STATE_DIRECTORY").output().unwrap();
-    assert!(String::from_utf8_lossy(&by_hand.stdout).contains("pins in its StateDirectory instead"), "{by_hand:?}");
+    assert!(String::from_utf8_lossy(&by_hand.stdout).contains("pins in its StateDirectory"), "{by_hand:?}");
 }
 
 #[test]

@@ -39,6 +39,21 @@ async fn marking_a_shard_down_leaves_it_no_tunnel_that_was_still_opening() {
 }
 
 #[tokio::test]
+async fn restart_keeps_the_rooms_and_the_drain_without_any_setting() {
+    let (a, b) = (stub("a").await, stub("b").await);
+    let mut proxy = TestProxy::start(&format!("{}snapshot:\nshutdown: {{drain_delay: 0s}}\n", fixed([&a, &b]))).await;
+    let before = proxy.visit_all(&rooms("room", 40)).await;
+    assert_eq!(proxy.admin_request("POST", "/v1/shards/a/drain").await.status, 200);
+
+    proxy.process.signal("TERM");
+    assert!(proxy.process.wait(Duration::from_secs(30)).await.success());
+    proxy.restart().await;
+
+    assert_eq!(proxy.shard("a").await["state"], "draining");
+    assert_eq!(proxy.visit_all(&rooms("room", 40)).await, before);
+}
+
+#[tokio::test]
 async fn other_machines_read_only_metrics_and_health_without_the_token() {
     let a = stub("a").await;
     let proxy = TestProxy::start(&fixed([&a])).await;
