@@ -1266,7 +1266,7 @@
   about: The corresponding shard.
 - path: haproxy.allow
   shape: list
-  default: loopback and private networks
+  default: loopback, and the addresses in `peers`
   values: networks
   about: >-
     Networks from which HAProxy may connect. The peers protocol has no authentication, so any host in them can change

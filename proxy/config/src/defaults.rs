@@ -237,6 +237,7 @@ impl Default for Front {
             trusted_proxies: TRUSTED_PROXIES.to_vec(),
             freebind: false,
             deny: Vec::new(),
+            has_default_trust: true,
             deny_file: None,
             response_headers: Vec::new(),
             error_page: None,

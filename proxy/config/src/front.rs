@@ -43,6 +43,8 @@ pub struct Front {
     /// Networks whose `X-Forwarded-*` headers are trusted and appended to; those of other clients are replaced.
     /// Default: loopback and private ranges, because the client is usually an ingress.
     pub trusted_proxies: Vec<ipnet::IpNet>,
+    /// Whether `trusted_proxies` is the default. It then also contains clients, so a claimed address gains no access.
+    pub has_default_trust: bool,
     /// Whether to bind addresses that the machine does not hold yet (`IP_FREEBIND`). Default `false`.
     pub freebind: bool,
     /// Networks whose clients receive 403. Empty by default.

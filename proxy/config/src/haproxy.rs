@@ -23,9 +23,9 @@ pub struct Haproxy {
     pub peers: Vec<HaproxyPeer>,
     /// Explicit mapping for HAProxy servers that match no shard by name or address.
     pub servers: Vec<HaproxyServer>,
-    /// Networks from which HAProxy may connect, because the peers protocol has no authentication. Default: loopback and
-    /// private ranges.
-    pub allow: Vec<ipnet::IpNet>,
+    /// Networks from which HAProxy may connect, because the peers protocol has no authentication. `None` admits
+    /// loopback and the addresses of `peers`.
+    pub allow: Option<Vec<ipnet::IpNet>>,
     /// Whether to send HAProxy a stick table entry for each room that Roompin places. Default `true`. If `false`,
     /// HAProxy and Roompin must not serve clients at the same time.
     pub teach: bool,

@@ -3,7 +3,7 @@
 use std::{
     collections::BTreeSet,
     io,
-    net::SocketAddr,
+    net::{IpAddr, SocketAddr},
     sync::{
         Arc,
         atomic::{AtomicU64, Ordering::Relaxed},
@@ -124,8 +124,9 @@ impl Connector {
     }
 
     async fn handle_inbound(&self, mut stream: TcpStream, from: SocketAddr) {
-        if !self.config.allow.iter().any(|network| network.contains(&from.ip())) {
-            return self.refuse(from, HaproxyRefusal::Address, "its address is not in haproxy.allow");
+        if !timeout(HANDSHAKE_TIMEOUT, is_allowed(&self.config, from.ip())).await.unwrap_or(false) {
+            let list = if self.config.allow.is_some() { "haproxy.allow" } else { "haproxy.peers" };
+            return self.refuse(from, HaproxyRefusal::Address, &format!("its address is not in {list}"));
         }
 
         let _ = stream.set_nodelay(true);
@@ -172,13 +173,7 @@ impl Connector {
     }
 
     async fn connect_outbound(&self, hosts: &Hosts, peer: &HaproxyPeer, address: &Peer) -> Result<(), HandshakeError> {
-        let address = match address {
-            Peer::Address(address) => *address,
-            Peer::Name { host, port } => {
-                let found = hosts.addresses(host, &[]).await.map_err(io::Error::other)?;
-                SocketAddr::new(*found.first().ok_or(io::Error::from(io::ErrorKind::NotFound))?, *port)
-            }
-        };
+        let address = *resolve(hosts, address).await?.first().ok_or(io::Error::from(io::ErrorKind::NotFound))?;
 
         let mut stream = local_error::connect(address).await?;
         let _ = stream.set_nodelay(true);
@@ -211,6 +206,33 @@ impl Connector {
     }
 }
 
+async fn is_allowed(config: &Haproxy, from: IpAddr) -> bool {
+    if let Some(allow) = &config.allow {
+        return allow.iter().any(|network| network.contains(&from));
+    }
+    if from.is_loopback() {
+        return true;
+    }
+
+    let hosts = Hosts::new(Vec::new());
+    for peer in config.peers.iter().filter_map(|peer| peer.address.as_ref()) {
+        if resolve(&hosts, peer).await.is_ok_and(|addresses| addresses.iter().any(|address| address.ip() == from)) {
+            return true;
+        }
+    }
+    false
+}
+
+async fn resolve(hosts: &Hosts, peer: &Peer) -> io::Result<Vec<SocketAddr>> {
+    match peer {
+        Peer::Address(address) => Ok(vec![*address]),
+        Peer::Name { host, port } => {
+            let found = hosts.addresses(host, &[]).await.map_err(io::Error::other)?;
+            Ok(found.iter().map(|ip| SocketAddr::new(*ip, *port)).collect())
+        }
+    }
+}
+
 async fn read_hello(stream: &mut TcpStream, bytes: &mut BytesMut) -> io::Result<Result<Hello, Status>> {
     let protocol = read_line(stream, bytes).await?;
     if !protocol.starts_with("HAProxyS ") {
@@ -237,6 +259,30 @@ async fn read_line(stream: &mut TcpStream, bytes: &mut BytesMut) -> io::Result<S
         }
         if stream.read_buf(bytes).await? == 0 {
             return Err(io::ErrorKind::UnexpectedEof.into());
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::path::Path;
+
+    use proxy_config::Config;
+
+    use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn only_the_listed_peers_may_connect_unless_allow_is_set() {
+        for (allow, expected) in [("", [true, false, true]), (", allow: 10.0.0.6", [false, true, false])] {
+            let text = format!(
+                "shards: {{static: [{{name: a, address: '192.0.2.1:80'}}]}}\n\
+                 haproxy: {{name: new, table: t, peers: [{{name: old, address: '10.0.0.5:1024'}}]{allow}}}"
+            );
+            let config = Config::parse(&text, Path::new("")).unwrap().config.haproxy.unwrap();
+
+            for (from, expected) in ["10.0.0.5", "10.0.0.6", "127.0.0.1"].into_iter().zip(expected) {
+                assert_eq!(is_allowed(&config, from.parse().unwrap()).await, expected, "{from}{allow}");
+            }
         }
     }
 }

@@ -28,7 +28,7 @@ pub(crate) use self::{
     new_rooms::{NewRooms, TableLevel},
     pace::BodyPace,
     progress::Progress,
-    source::{Source, client_address},
+    source::{Source, client_address, hops},
     tables::SourceRates,
 };
 pub use self::{

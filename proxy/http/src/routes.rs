@@ -34,6 +34,7 @@ use super::{
         refusal::Refusal,
         response::{LocalResponse, PLAIN_TEXT},
     },
+    limits::hops,
     info::RequestInfo,
 };
 
@@ -53,6 +54,8 @@ pub(crate) struct Routes {
     table: RouteTable,
     pub(crate) deny: List<Networks>,
     trusted: Vec<IpNet>,
+    has_default_trust: bool,
+    accept_proxy: Vec<SocketAddr>,
     redirect_https: Option<u16>,
     acme_domains: Vec<String>,
     has_shards: bool,
@@ -137,6 +140,8 @@ impl Routes {
             table: RouteTable::new(&config.routes, front)?,
             deny: List::new("front.deny_file", front.deny.iter().copied().collect(), front.deny_file.as_ref()),
             trusted: front.trusted_proxies.clone(),
+            has_default_trust: front.has_default_trust,
+            accept_proxy: front.accept_proxy.clone(),
             redirect_https: front.redirect_https,
             acme_domains: config.tls.iter().flat_map(|tls| &tls.acme).flat_map(|acme| acme.domains.clone()).collect(),
             has_shards: !config.shards.is_empty(),
@@ -198,9 +203,7 @@ impl Routes {
         arrival: Arrival<'_>,
         state: ProcessState<'_>,
     ) -> Result<Decision<'a>, Refusal> {
-        if let Some(allow) = &route.allow
-            && !request.client_address(arrival.peer.ip(), &self.trusted).is_some_and(|client| allow.contains(client))
-        {
+        if route.allow.as_ref().is_some_and(|allow| !self.is_allowed(allow, request, arrival)) {
             return Ok(Decision::denied(Some(route.index)));
         }
 
@@ -236,14 +239,25 @@ impl Routes {
         self.deny.matches(|networks| networks.contains(address.to_canonical()))
     }
 
-    /// Returns whether the client or the peer is in the deny list. The peer is checked too, because a denied host in a
-    /// trusted network could otherwise evade the list by naming another client in `X-Forwarded-For`.
+    /// Returns whether the client, or a host that has named it, is in the deny list. A denied host in a trusted network
+    /// could otherwise evade the list by naming another client in `X-Forwarded-For`.
     fn is_denied(&self, request: &RequestInfo<'_>, arrival: Arrival<'_>) -> bool {
         self.deny.matches(|networks| {
-            let peer = arrival.peer.ip().to_canonical();
-            let client = || request.client_address(peer, &self.trusted).filter(|client| *client != peer);
-            networks.contains(peer) || client().is_some_and(|client| networks.contains(client))
+            hops(arrival.peer.ip(), &request.forwarded_for, &self.trusted).flatten().any(|hop| networks.contains(hop))
         })
+    }
+
+    /// Returns whether the client is in a route's `allow` list. Under the default trust, any of the hosts that have
+    /// named it could be the real client, so all must be in the list. The sender of a PROXY header is not known here.
+    fn is_allowed(&self, allow: &Networks, request: &RequestInfo<'_>, arrival: Arrival<'_>) -> bool {
+        let mut hops = hops(arrival.peer.ip(), &request.forwarded_for, &self.trusted);
+        let is_listed = |hop: Option<IpAddr>| hop.is_some_and(|hop| allow.contains(hop));
+
+        if self.has_default_trust {
+            !self.accept_proxy.contains(&arrival.listener) && hops.all(is_listed)
+        } else {
+            hops.last().is_some_and(is_listed)
+        }
     }
 
     /// Returns the key authorisation if the request is an HTTP-01 challenge for one of `tls.acme.domains`.

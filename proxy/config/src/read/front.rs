@@ -55,7 +55,6 @@ pub(super) fn read(mut s: Section<'_>, listen: &[(Option<Field<'_>>, SocketAddr)
     }
 
     let defaults = Front::default();
-    let has_default_trust = networks.is_none();
     let front = Front {
         head_timeout: s.duration("head_timeout", defaults.head_timeout, 100 * MILLISECOND, 5 * MINUTE),
         head_max_bytes: s.read("head_max_bytes", defaults.head_max_bytes, |f| f.size(1024, 64 * 1024)),
@@ -76,6 +75,7 @@ pub(super) fn read(mut s: Section<'_>, listen: &[(Option<Field<'_>>, SocketAddr)
         deny_file: s.optional("deny_file", |field| list_file::read(&field.file()?)),
         response_headers: headers(&mut s, "response_headers"),
         error_page: s.optional("error_page", error_page),
+        has_default_trust: networks.is_none(),
         trusted_proxies: networks
             .map_or(defaults.trusted_proxies, |given| given.into_iter().map(|(_, network)| network).collect()),
     };
@@ -84,12 +84,9 @@ pub(super) fn read(mut s: Section<'_>, listen: &[(Option<Field<'_>>, SocketAddr)
         s.warn("source_connections", "has no effect, because it is not lower than front.max_connections");
     }
 
-    let has_restrictions =
-        !front.deny.is_empty() || front.deny_file.is_some() || routes.iter().any(|route| route.allow.is_some());
-    if has_restrictions && has_default_trust {
-        let message = "by default, any client in a private network can choose the address that allow and deny see, \
-                       with X-Forwarded-For; list only your load balancers, or set []";
-        s.warn("trusted_proxies", message);
+    let has_allow = routes.iter().any(|route| route.allow.is_some());
+    if has_allow && front.has_default_trust && !front.accept_proxy.is_empty() {
+        s.warn("accept_proxy", "routes with allow admit nobody on it until front.trusted_proxies lists your load balancers");
     }
 
     front

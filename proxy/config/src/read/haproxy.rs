@@ -65,7 +65,12 @@ pub(super) fn read(root: &mut Section<'_>, config: &Config) -> Option<Haproxy> {
         }
     }
 
-    let default = || defaults::TRUSTED_PROXIES.to_vec();
+    if allow.is_none()
+        && let Some(peer) = peers.iter().find(|peer| peer.address.is_none())
+    {
+        s.warn("peers", format!("\"{}\" can connect only from this machine; give it an address, or set allow", peer.name));
+    }
+
     let teach = s.read("teach", true, Field::boolean);
     let max_rooms = s.number("max_rooms", defaults::HAPROXY_MAX_ROOMS, 1, 10_000_000);
     Some(Haproxy {
@@ -76,7 +81,7 @@ pub(super) fn read(root: &mut Section<'_>, config: &Config) -> Option<Haproxy> {
         server_key,
         peers,
         servers,
-        allow: allow.map_or_else(default, |given| given.into_iter().map(|(_, network)| network).collect()),
+        allow: allow.map(|given| given.into_iter().map(|(_, network)| network).collect()),
         teach,
         max_rooms,
     })

@@ -56,18 +56,18 @@ impl fmt::Display for Source {
 ///
 /// Returns `None` if a trusted proxy has added an invalid entry.
 pub(crate) fn client_address(peer: IpAddr, forwarded_for: &[u8], trusted: &[IpNet]) -> Option<IpAddr> {
-    let mut client = peer.to_canonical();
-    if forwarded_for.is_empty() {
-        return Some(client);
-    }
+    hops(peer, forwarded_for, trusted).last().flatten()
+}
 
-    for entry in forwarded_for.rsplit(|&byte| byte == b',') {
-        if !is_trusted(client, trusted) {
-            break;
-        }
-        client = address(entry.trim_ascii())?.to_canonical();
-    }
-    Some(client)
+/// Returns the peer, and then each address that a trusted host has named as its own peer. The last is the client's. It
+/// is `None` if that entry of `X-Forwarded-For` is no address.
+pub(crate) fn hops(peer: IpAddr, forwarded_for: &[u8], trusted: &[IpNet]) -> impl Iterator<Item = Option<IpAddr>> {
+    let mut entries = forwarded_for.rsplit(|&byte| byte == b',');
+
+    std::iter::successors(Some(Some(peer.to_canonical())), move |hop| {
+        hop.filter(|hop| !forwarded_for.is_empty() && is_trusted(*hop, trusted))?;
+        Some(address(entries.next()?.trim_ascii()).map(|address| address.to_canonical()))
+    })
 }
 
 fn is_trusted(address: IpAddr, trusted: &[IpNet]) -> bool {

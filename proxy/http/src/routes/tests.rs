@@ -21,7 +21,11 @@ impl Fixture {
             "listen: [80, 443]\nshards: {{static: [{{name: a, address: '10.0.0.9:80'}}]}}\n\
              front: {{trusted_proxies: 10.0.0.0/24, {front}}}\n{more}"
         );
-        let config = Config::parse(&text, Path::new("roompin.yaml")).unwrap().config;
+        Self::parse(&text)
+    }
+
+    fn parse(text: &str) -> Self {
+        let config = Config::parse(text, Path::new("roompin.yaml")).unwrap().config;
         let routes = Routes::new(&config).unwrap();
         Self { routes, readiness: Readiness::default(), thumbprint: ArcSwapOption::empty() }
     }
@@ -152,6 +156,28 @@ fn only_trusted_proxies_can_name_the_client() {
     ] {
         fixture.check(peer, &[(&format!("GET {path} meet\nX-Forwarded-For: {forwarded_for}"), expected)]);
     }
+}
+
+#[test]
+fn claimed_address_gains_no_access_under_the_default_trust() {
+    let site = "listen: [80, 81]\nshards: {static: [{name: a, address: '10.0.0.9:80'}]}\n\
+                routes: [{path: /size, allow: 10.0.0.0/8}]\n";
+    let fixture = Fixture::parse(&format!("{site}front: {{deny: 192.168.66.0/24, accept_proxy: 81}}"));
+
+    for (peer, path, forwarded_for, expected) in [
+        ("10.1.1.1", "/size", "", "shard"),
+        ("192.168.50.7", "/size", "10.1.1.1", "403"),
+        (INGRESS, "/size", "10.1.1.1", "shard"),
+        (INGRESS, "/size", OUTSIDE, "403"),
+        (INGRESS, "/size", "10.1.1.1, 192.168.50.7", "403"),
+        (INGRESS, "/", "192.168.50.7", "shard"),
+        (INGRESS, "/", "192.0.2.1, 192.168.66.7", "403"),
+    ] {
+        fixture.check(peer, &[(&format!("GET {path} meet\nX-Forwarded-For: {forwarded_for}"), expected)]);
+    }
+
+    let behind_balancer = Fixture::parse(&format!("{site}front: {{accept_proxy: 80}}"));
+    behind_balancer.check("10.1.1.1", &[("GET /size meet", "403"), ("GET / meet", "shard")]);
 }
 
 #[test]
