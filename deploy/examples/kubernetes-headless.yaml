@@ -18,12 +18,11 @@ shards:
 
 # Checks that meetings can start, and lets browsers rejoin on another shard without a reload.
 jitsi: { domain: meet.example.org }
-tunnels: { rejoin: true }
 
 admin:
   # The kubelet requests /healthz and /readyz at the pod's IP address, so the admin port cannot be on loopback.
   address: "[::]:9090"
-  # Token that the API requires for changes. Mount it next to this file from a Secret with defaultMode 0400. For a
+  # Token that the API requires. Mount it next to this file from a Secret with defaultMode 0400. For a
   # local test, create it with:
   #     (umask 077; head -c 32 /dev/urandom | base64 >token)
   token_file: token

@@ -8,8 +8,7 @@ shards:
       address: 10.0.0.12:80
 # Checks that meetings can start, and lets browsers rejoin on another shard without a reload.
 jitsi: { domain: meet.example.org }
-tunnels: { rejoin: true }
 # Lets a moved meeting keep its password, lobby and moderators: docs/moving-rooms.md#the-shard-module.
 #shard_module: { key_file: module.key }
-# Rooms keep their shards when the proxy restarts.
-snapshot: on
+# Keeps the names of rooms secret. Set it before the first start: docs/security.md#keys.
+#rooms: { key_file: room.key }

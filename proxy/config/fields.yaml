@@ -1360,3 +1360,7 @@
   choices: ["off", requests, all]
   haproxy: "`option httplog`"
   about: The [access log](access-log.md). `requests` omits `/about/health`, `/_health` and readiness routes.
+
+- path: unconverted_access_rules
+  values: any
+  about: "Written by `import`, so that the file is invalid until you have [decided on its access rules](import.md#access-rules)."

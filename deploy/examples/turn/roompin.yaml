@@ -12,7 +12,6 @@ shards:
     - { name: shard-2, address: "10.0.0.12:443" }
   tls: { verify: false, sni: meet.example.org, alpn: [http/1.1] }
 jitsi: { domain: meet.example.org }
-tunnels: { rejoin: true }
 media:
   # Only coturn uses the router. Participants who can use UDP send their media directly to the bridges.
   listen: 127.0.0.1:10000

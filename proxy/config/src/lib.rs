@@ -23,6 +23,7 @@ mod load;
 mod lookalikes;
 mod media;
 pub mod mesh_key;
+pub mod new_site;
 mod node;
 mod probes;
 mod process;

@@ -12,7 +12,7 @@ mod rejoin;
 mod relays;
 mod routes;
 mod shards;
-mod snapshot;
+pub(crate) mod snapshot;
 mod systemd;
 mod tls;
 mod upgrade;
@@ -106,6 +106,12 @@ pub(crate) fn config(root: &mut Section<'_>) -> (Config, Extensions) {
     ];
     for (name, _) in for_shards.into_iter().filter(|(_, given)| without_shards && *given) {
         root.error(name, "has no effect without shards: add the shards section or remove this one");
+    }
+
+    if root.field("unconverted_access_rules").is_some() {
+        let message = "the proxy would admit clients that HAProxy keeps out; decide on each line that import has marked \
+                       with MAY RESTRICT ACCESS, and then delete this line";
+        root.error("unconverted_access_rules", message);
     }
 
     warnings::shards(root, &config);

@@ -10,12 +10,12 @@ use std::{
 
 use clap::Args;
 use common::manual;
-use proxy_config::{Config, Finding};
+use proxy_config::{Config, new_site::{Key, NewFiles, WriteError, Written}};
 
 use crate::{
     Imported,
     context::{ImportContext, Selection},
-    import,
+    draft, import,
     limits::{FileError, ImportError, MAX_CONFIG_BYTES, MAX_MAP_BYTES},
     next_steps,
     verdict::{Verdict, printable},
@@ -36,7 +36,7 @@ pub struct Import {
     /// HAProxy configuration, as given to `haproxy -f`: files, or directories of .cfg files. Render templates first.
     #[arg(value_name = "HAPROXY.CFG", required = true)]
     files: Vec<PathBuf>,
-    /// Output file (default: stdout). An existing file is never overwritten.
+    /// Output file (default: stdout). Missing keys are created beside it. An existing file is never overwritten.
     #[arg(short, long, value_name = "FILE")]
     out: Option<PathBuf>,
     /// Enable the haproxy section, to join the running HAProxy. NAME is this replica's name in HAProxy's peers section.
@@ -97,7 +97,7 @@ fn convert(args: &Import, out: &mut impl Write, err: &mut impl Write) -> Result<
     let selection = selection.unwrap_or(Selection::Automatic);
 
     let imported = import(&texts, &file_names.join(", "), args.join.as_deref(), selection, &context);
-    let Imported { yaml, refused, notes, shards, routes, lacks_certificate, is_closed, domain } =
+    let Imported { yaml, refused, notes, shards, routes, lacks_certificate, keys, is_closed, domain } =
         imported.map_err(|error| match error {
             ImportError::IfDepth { file, line } => {
                 format!("{}:{line}: {error}", file_names.get(file).map_or("", String::as_str))
@@ -125,22 +125,20 @@ fn convert(args: &Import, out: &mut impl Write, err: &mut impl Write) -> Result<
         });
     };
 
+    let result = draft::complete(&yaml);
     let written = match &args.out {
-        Some(path) => {
-            let created = fs::OpenOptions::new().write(true).create_new(true).open(path);
-            created.and_then(|mut file| file.write_all(yaml.as_bytes())).map_err(|error| with_path(path, error))
-        }
-        None => out.write_all(yaml.as_bytes()).map_err(|error| format!("stdout: {error}")),
+        Some(path) => write_site(path, &result, &keys).map(|written| next_steps::copy_keys(&written)).map_err(|error| error.to_string()),
+        None => out.write_all(result.as_bytes()).map(|()| next_steps::create_keys(&keys)).map_err(|error| format!("stdout: {error}")),
     };
-    if let Err(message) = written {
-        let _ = writeln!(err, "{message}");
-        return Ok(ExitCode::from(EXIT_CANTCREAT));
-    }
+    let key_notes = match written {
+        Ok(notes) => notes,
+        Err(message) => {
+            let _ = writeln!(err, "{message}");
+            return Ok(ExitCode::from(EXIT_CANTCREAT));
+        }
+    };
 
-    if let Ok(mut loaded) = Config::parse(&yaml, &output_path) {
-        // The route that closes the site hides all others, which is no mistake.
-        let is_hidden_route = |warning: &Finding| is_closed && warning.field.starts_with("routes");
-        loaded.warnings.retain(|warning| !is_hidden_route(warning));
+    if let Ok(loaded) = Config::parse(&yaml, &output_path) {
         let _ = proxy_config::report_warnings(&output_path, &loaded.warnings, err);
         if args.join.is_some() && loaded.config.haproxy.is_none() {
             let _ = writeln!(
@@ -154,6 +152,7 @@ fn convert(args: &Import, out: &mut impl Write, err: &mut impl Write) -> Result<
         let _ = writeln!(err, "{MATCHING_NOTE}");
     }
 
+    let _ = write!(err, "{key_notes}");
     let _ = writeln!(err, "{}", next_steps::surviving_meetings(domain.as_deref()));
     if is_closed {
         let _ = writeln!(err, "warning: {}", next_steps::closed());
@@ -170,6 +169,12 @@ fn convert(args: &Import, out: &mut impl Write, err: &mut impl Write) -> Result<
         pluralize(decisions, "line") + if decisions == 1 { " needs" } else { " need" }
     );
     Ok(ExitCode::SUCCESS)
+}
+
+fn write_site(path: &Path, yaml: &str, keys: &[Key]) -> Result<Written, WriteError> {
+    let mut files = NewFiles::beside(path)?;
+    files.add_keys(keys)?;
+    files.finish(yaml)
 }
 
 /// Resolves a name with the system's resolver. Like HAProxy, it returns only one address family, so that the IPv4 and

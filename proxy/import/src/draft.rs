@@ -12,7 +12,7 @@ use std::{
     net::SocketAddr,
 };
 
-use proxy_config::defaults::HAPROXY_LISTEN;
+use proxy_config::{defaults::{CLUSTER_LISTEN, HAPROXY_LISTEN}, new_site::Key};
 
 use self::tls::Tls;
 pub(crate) use self::{
@@ -22,13 +22,10 @@ pub(crate) use self::{
 };
 use crate::{units::format_duration, verdict::printable};
 
-/// The comment that ends each line which refuses all clients. Deleting these lines opens the site.
+/// The comment that ends the line which keeps the proxy from starting. Deleting that line opens the site.
 pub(crate) const CLOSED_MARK: &str = "# closed by import";
-/// The route that refuses all requests.
-const CLOSED_ROUTE: &str =
-    r#"{ respond: 503, body: "This site is closed until its operator has carried over HAProxy's access rules.\n" }"#;
-/// The networks of all clients.
-const ALL_NETWORKS: &str = r#""0.0.0.0/0", "::/0""#;
+/// The start of a line that `check` would reject at first. It is a comment while the rest is validated.
+const PENDING: &str = "#+";
 /// The file in which the manual stores the shard module's key.
 pub(crate) const MODULE_KEY_FILE: &str = "/etc/roompin/module.key";
 
@@ -79,11 +76,11 @@ pub(crate) struct Draft {
     pub(crate) lacks_frontend: bool,
     /// Whether a TCP frontend passes the web site's TLS through, so that the input names no certificate for it.
     pub(crate) lacks_certificate: bool,
-    /// Whether the result configures a second Roompin instance (`--instance`), which receives its requests from the
-    /// first.
-    pub(crate) is_instance: bool,
-    /// Whether the result refuses all clients, because it lacks a rule that may restrict access.
+    /// The number of a further Roompin instance (`--instance`), which is added to its ports, or 0 for the first.
+    pub(crate) instance: u16,
+    /// Whether the result does not start, because it lacks a rule that may restrict access.
     pub(crate) is_closed: bool,
+    pub(crate) has_room_key: bool,
     /// Value of `jitsi.domain`, without which the meeting check and the rejoin are off.
     pub(crate) domain: Option<String>,
     pub(crate) tls: Tls,
@@ -164,6 +161,10 @@ impl Draft {
             "# Generated from {file} by `roompin-proxy import`. docs/reference/configuration.md explains each field."
         )?;
 
+        if self.is_closed {
+            writeln!(out, "{PENDING}unconverted_access_rules: true {CLOSED_MARK}")?;
+        }
+
         if !self.listen.is_empty() {
             writeln!(out, "listen:")?;
             for address in &self.listen {
@@ -189,7 +190,6 @@ impl Draft {
         if let Some(admin) = self.admin {
             writeln!(out, "admin:\n  address: {}", quoted(&admin))?;
         }
-        self.snapshot(out)?;
         self.section(out, "shutdown")?;
         self.section(out, "log")?;
 
@@ -198,18 +198,8 @@ impl Draft {
     }
 
     fn routes(&self, out: &mut String) -> fmt::Result {
-        if self.is_closed {
-            writeln!(out, "# HAProxy's access rules are not all carried over: see the report. {CLOSED_MARK}")?;
-        }
-
         if !self.routes.is_empty() {
             writeln!(out, "routes:")?;
-        } else if self.is_closed {
-            writeln!(out, "routes: {CLOSED_MARK}")?;
-        }
-
-        if self.is_closed {
-            writeln!(out, "  - {CLOSED_ROUTE} {CLOSED_MARK}")?;
         }
         self.routes.iter().flat_map(Route::entries).try_for_each(|entry| writeln!(out, "  - {{ {entry} }}"))
     }
@@ -220,10 +210,7 @@ impl Draft {
         if let Some(domain) = &self.domain {
             writeln!(out, "jitsi:\n  domain: {}", quoted(domain))?;
         } else {
-            writeln!(
-                out,
-                "# The meeting check and the silent rejoin are off: set jitsi.domain and tunnels.rejoin: true."
-            )?;
+            writeln!(out, "# The meeting check and the silent rejoin are off: set jitsi.domain.")?;
         }
 
         writeln!(out, "# Keeps a meeting's password, lobby and moderators if it moves. Set up the shards first.")?;
@@ -245,23 +232,14 @@ impl Draft {
         if name == "rooms" && !self.banned.is_empty() {
             fields.push(("banned", quoted_list(&self.banned)));
         }
-        if name == "tunnels" && self.domain.is_some() {
-            fields.push(("rejoin", "true".to_owned()));
-        }
-        if name == "front" && self.is_closed && self.tls.has_relays() {
-            // Relayed connections pass no route, and only `front.deny` applies to them.
-            match fields.iter_mut().find(|(field, _)| *field == "deny") {
-                Some((_, list)) => {
-                    *list = list.replacen('[', &format!("[\n    {ALL_NETWORKS}, {CLOSED_MARK}\n    "), 1);
-                }
-                None => fields.push(("deny", format!("[{ALL_NETWORKS}] {CLOSED_MARK}"))),
-            }
-        }
 
-        if fields.is_empty() {
-            return Ok(());
+        let has_key = name == "rooms" && self.has_room_key;
+        if has_key || !fields.is_empty() {
+            writeln!(out, "{name}:")?;
         }
-        writeln!(out, "{name}:")?;
+        if has_key {
+            writeln!(out, "{PENDING}  key_file: {}", Key::Room.file_name())?;
+        }
         fields.into_iter().try_for_each(|(field, value)| writeln!(out, "  {field}: {value}"))
     }
 
@@ -301,24 +279,21 @@ impl Draft {
 
         let agent = if agents { *agent_interval } else { None };
         let port = port.filter(|port| *port != 0).map(|port| format!("    port: {port}\n")).unwrap_or_default();
-        let has_defaults = !http && timing.is_empty() && port.is_empty() && agent.is_none();
-        if has_defaults {
+
+        // A request for / would miss a failed Prosody, so it becomes the default check.
+        let path = path.as_ref().filter(|path| path.trim_matches('"') != "/");
+        let fields = [("path", path), ("host", host.as_ref()), ("expect", expect.as_ref())];
+        let fields = fields.into_iter().filter(|_| *http);
+        let fields = fields.filter_map(|(name, value)| Some(format!("    {name}: {}\n", value?)));
+
+        let check: String = fields.chain([port, timing]).collect();
+        if check.is_empty() && agent.is_none() {
             return Ok(());
         }
 
         writeln!(out, "probes:")?;
-        if *http {
-            writeln!(out, "  http:\n    path: {}", path.as_deref().unwrap_or("/"))?;
-            for (name, value) in [("host", host), ("expect", expect)] {
-                if let Some(value) = value {
-                    writeln!(out, "    {name}: {value}")?;
-                }
-            }
-            write!(out, "{port}{timing}")?;
-        } else {
-            // Configuring any health check disables Roompin's default TCP and HTTP checks, so both are written
-            // explicitly.
-            write!(out, "  tcp:\n{port}{timing}  http:\n    path: /http-bind\n    optional: true\n{timing}")?;
+        if !check.is_empty() {
+            write!(out, "  {}:\n{check}", if *http { "http" } else { "tcp" })?;
         }
 
         if let Some(interval) = agent {
@@ -329,37 +304,37 @@ impl Draft {
         Ok(())
     }
 
-    /// Writes the `snapshot` setting. For a second instance it is only written as a comment, because outside systemd
-    /// both instances would use the same default file.
-    fn snapshot(&self, out: &mut String) -> fmt::Result {
-        if self.is_instance {
-            writeln!(out, "# Without systemd, give this instance its own file, so that a restart moves no room.")?;
-            return writeln!(out, "#snapshot: {{ path: second.pins }}");
-        }
-
-        writeln!(out, "# Keeps rooms on their shards across a restart. Without systemd, saves them beside this file.")?;
-        writeln!(out, "snapshot: on")
-    }
-
-    /// Writes the `cluster` section as a comment, because the operator must create the cluster key first.
-    fn cluster(&self, out: &mut String) -> fmt::Result {
-        // If the `peers` section lists no other Roompin replicas, assume that one replica will replace each HAProxy
-        // peer.
-        let members = match (&self.replicas[..], &self.peers[..]) {
-            ([], [] | [_]) => return Ok(()),
+    /// Returns the names and addresses of the replicas. If the `peers` section lists no other Roompin replicas, one
+    /// replica is assumed to replace each HAProxy.
+    fn members(&self) -> &[(String, String)] {
+        match (&self.replicas[..], &self.peers[..]) {
+            ([], [_]) => &[],
             ([], peers) => peers,
             (replicas, _) => replicas,
-        };
+        }
+    }
 
-        writeln!(
-            out,
-            "# Replicas that share pins, replacing HAProxy's peers. Create their shared key first: openssl rand \
-             -base64 32 > mesh.key"
-        )?;
-        writeln!(out, "#cluster:\n#  listen: 0.0.0.0:7946\n#  key_file: mesh.key\n#  peers:")?;
-        for (name, address) in members {
-            let host = address.rsplit_once(':').map_or(address.as_str(), |(host, _)| host);
-            writeln!(out, "#    - {} # host of {}", quoted(&format!("{host}:7946")), quoted(name))?;
+    /// Returns the keys that the result names.
+    pub(crate) fn keys(&self) -> Vec<Key> {
+        let keys = [(Key::Room, self.has_room_key), (Key::Mesh, !self.members().is_empty())];
+        keys.into_iter().filter_map(|(key, is_named)| is_named.then_some(key)).collect()
+    }
+
+    fn cluster(&self, out: &mut String) -> fmt::Result {
+        if self.members().is_empty() {
+            return Ok(());
+        }
+
+        let port = CLUSTER_LISTEN.port().saturating_add(self.instance);
+        writeln!(out, "# Replicas that share pins, replacing HAProxy's peers. All need the same keys.")?;
+        writeln!(out, "{PENDING}cluster:\n{PENDING}  listen: \":{port}\"")?;
+        writeln!(out, "{PENDING}  key_file: {}\n{PENDING}  peers:", Key::Mesh.file_name())?;
+
+        for (name, address) in self.members() {
+            // HAProxy's own entry can lack an address, and its name is then the host's.
+            let host = address.rsplit_once(':').map(|(host, _)| host).filter(|host| !["", "*"].contains(host));
+            let peer = format!("{}:{port}", host.unwrap_or(name));
+            writeln!(out, "{PENDING}    - {} # host of {}", quoted(&peer), quoted(name))?;
         }
         Ok(())
     }
@@ -400,6 +375,11 @@ impl Draft {
         }
         Ok(())
     }
+}
+
+/// Turns a validated text into the result, by putting its pending lines in force.
+pub(crate) fn complete(yaml: &str) -> String {
+    yaml.replace(&format!("\n{PENDING}"), "\n")
 }
 
 /// Name of this replica among HAProxy's peers if `--join` is not given.

@@ -2,7 +2,7 @@
 //!
 //! After the import, a request gets the same result as from HAProxy, or else the report marks the responsible line as
 //! needing a decision by the operator. An unknown line is never fatal, and the result passes `roompin-proxy check`. If
-//! a marked line may restrict access, the result refuses all clients.
+//! a marked line may restrict access, the result does not start.
 //!
 //! This crate is internal. Other programs use its stable items through `proxy::import`.
 
@@ -26,11 +26,11 @@ mod words;
 
 use std::path::Path;
 
-use proxy_config::{Config, Finding};
+use proxy_config::{Config, Finding, new_site::{self, Key}};
 
 use self::{
     context::{ImportContext, Selection},
-    draft::{CLOSED_MARK, DEFAULT_PEER_NAME, Draft, quoted},
+    draft::{DEFAULT_PEER_NAME, Draft, quoted},
     limits::ImportError,
     sections::read,
     verdict::Note,
@@ -39,7 +39,7 @@ use self::{
 /// Result of an import.
 #[derive(Clone, Debug, PartialEq, Eq)]
 struct Imported {
-    /// The generated configuration, which passes `check`. `None` if there is no shard or no valid result.
+    /// The input of [`draft::complete`], which passes `check`. `None` if there is no shard or no valid result.
     yaml: Option<String>,
     /// Values that `check` rejects, with the reasons. They are commented out in `yaml`.
     refused: Vec<String>,
@@ -51,7 +51,9 @@ struct Imported {
     routes: usize,
     /// Whether the report has steps for adding the certificate of a site whose TLS HAProxy passes through.
     lacks_certificate: bool,
-    /// Whether `yaml` refuses all clients, because it lacks a rule that may restrict access.
+    /// The keys that the result names.
+    keys: Vec<Key>,
+    /// Whether the result does not start, because it lacks a rule that may restrict access.
     is_closed: bool,
     /// Value of `jitsi.domain`.
     domain: Option<String>,
@@ -79,6 +81,7 @@ fn import(
     notes.sort_by_key(|note| (note.file, note.line));
 
     draft.is_closed = notes.iter().any(|note| note.is_lost_restriction);
+    draft.has_room_key = new_site::gets_room_key(context.output_path);
     draft.domain = domain(&draft, context)?;
 
     let shards = (draft.shards.len(), draft.srv.len());
@@ -100,8 +103,9 @@ fn import(
     let is_usable = shards != (0, 0) && !draft.lacks_frontend;
     let yaml = if is_usable { render(&mut draft, file, join, context.output_path, &mut refused) } else { None };
     let routes = draft.routes.iter().map(|route| route.entries().len()).sum();
+    let keys = draft.keys();
     let Draft { lacks_certificate, is_closed, domain, .. } = draft;
-    Ok(Imported { yaml, refused, notes, shards, routes, lacks_certificate, is_closed, domain })
+    Ok(Imported { yaml, refused, notes, shards, routes, lacks_certificate, keys, is_closed, domain })
 }
 
 /// Returns the domain that the operator has named, or else the `Host` header of the health check, or else the only host
@@ -154,8 +158,7 @@ fn comment_out_invalid(yaml: &str, output_path: &Path, refused: &mut Vec<(String
             let line_index = usize::try_from(at.as_ref()?.line).ok()?.checked_sub(1)?;
             let line = lines.get_mut(line_index)?;
             let is_item = line.trim_start().starts_with("- ");
-            let is_essential = line.ends_with(CLOSED_MARK)
-                || field.starts_with("tls")
+            let is_essential = field.starts_with("tls")
                 || field.starts_with("routes")
                 || field.contains(".tls");
 

@@ -1,15 +1,32 @@
 //! The end of the report: what the operator must still do before the result is complete.
 
+use proxy_config::new_site::{Key, Written};
+
 use crate::draft::{CLOSED_MARK, MODULE_KEY_FILE};
 
 /// The command that writes a new key to the file that follows it.
 const CREATE_KEY: &str = "openssl rand -hex 32 | sudo install -g roompin -m 640 /dev/stdin";
 
-/// Explains how to open a result that refuses all clients.
+/// Names the keys that were written with the result.
+pub(crate) fn copy_keys(written: &Written) -> String {
+    let keys = written.new_keys.iter().chain(&written.existing_keys);
+    let note = |key: &std::path::PathBuf| format!("note: the result needs {}. Give every replica a copy of it.\n", key.display());
+    keys.map(note).collect()
+}
+
+/// Explains how to create the keys of a result that was printed.
+pub(crate) fn create_keys(keys: &[Key]) -> String {
+    let note = |key: &Key| {
+        format!("note: the result needs a key. Create it once for all replicas: {CREATE_KEY} /etc/roompin/{}\n", key.file_name())
+    };
+    keys.iter().map(note).collect()
+}
+
+/// Explains how to open a result that does not start.
 pub(crate) fn closed() -> String {
     format!(
-        "the result refuses ALL clients, because it would otherwise admit anybody whom HAProxy keeps out with the \
-         rules above. Enforce each of these rules elsewhere, or decide to drop it. Then delete the lines that end with \
+        "the result does NOT start, because it would admit anybody whom HAProxy keeps out with the rules above. \
+         Enforce each of these rules elsewhere, or decide to drop it. Then delete the line that ends with \
          '{CLOSED_MARK}' (docs/reference/import.md#access-rules)."
     )
 }

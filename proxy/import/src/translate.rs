@@ -167,7 +167,7 @@ fn remaining_lines(input: &Input<'_>, report: &mut Report) {
 /// first instance. Lines of the other frontends and backends are left out of the report.
 fn keep_only_instance(input: &Input<'_>, roles: &Roles, offset: u16, draft: &mut Draft, report: &mut Report) {
     draft.remove_edge();
-    draft.is_instance = true;
+    draft.instance = offset;
     draft.listen = vec![roles::instance_address(offset)];
     draft.admin = Some(loopback(defaults::ADMIN_ADDRESS.port().saturating_add(offset)));
 

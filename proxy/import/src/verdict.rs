@@ -64,7 +64,7 @@ impl fmt::Display for Note {
         if self.is_lost_restriction {
             write!(
                 f,
-                "\n      MAY RESTRICT ACCESS: the result refuses all clients until you have decided on this line"
+                "\n      MAY RESTRICT ACCESS: the result does not start until you have decided on this line"
             )?;
         }
         Ok(())

@@ -3,7 +3,7 @@
 mod advice;
 mod args;
 mod compose;
-mod files;
+mod host;
 mod inquiry;
 mod local;
 mod service_access;
@@ -16,11 +16,11 @@ use std::{
 };
 
 use common::manual;
-use proxy_config::{Checked, ConfigErrors, Finding, report_warnings};
+use proxy_config::{Checked, ConfigErrors, Finding, new_site::{self, NewFiles, WriteError}, report_warnings};
 
 pub(super) use self::args::Init;
 use self::{
-    files::{Host, NewFiles},
+    host::Host,
     inquiry::Site,
 };
 use super::{EXIT_UNAVAILABLE, EXIT_USAGE};
@@ -60,11 +60,18 @@ impl From<ConfigErrors> for InitError {
     }
 }
 
+impl From<WriteError> for InitError {
+    fn from(error: WriteError) -> Self {
+        Self::File(error.to_string())
+    }
+}
+
 /// Everything that the configuration and the advice depend on.
 struct Plan<'a> {
     options: &'a Init,
     site: Site,
     host: Host,
+    has_room_key: bool,
     /// The addresses of all replicas, starting with this one.
     proxies: Vec<IpAddr>,
     /// `None` unless the proxy shares this machine with its Jitsi.
@@ -98,11 +105,11 @@ fn initialise(options: &Init, out: &mut impl Write, err: &mut impl Write) -> Res
     let site = inspect(options)?;
     let proxies = proxies(options, &site)?;
     let local_ports = options.shares_machine().then(local::Ports::choose);
-    let plan = Plan { options, site, host, proxies, local_ports };
+    let plan = Plan { options, site, host, has_room_key: new_site::gets_room_key(&path), proxies, local_ports };
     refuse_own_port(&plan)?;
     let text = template::render(&plan);
 
-    files.add_keys(&template::keys(options))?;
+    files.add_keys(&template::keys(&plan))?;
 
     let checked = Checked::parse(&text, &path)?;
     if plan.host == Host::Systemd {

@@ -95,6 +95,9 @@ impl TestProxy {
         let directory = tempfile::tempdir().expect("create a directory for the proxy");
         let file = directory.path().join("roompin.yaml");
         fs::write(&file, configuration(listen, admin, body)).expect("write YAML");
+        if body.contains("key_file: room.key") {
+            fs::write(directory.path().join("room.key"), "0123456789abcdef".repeat(4)).expect("write the room key");
+        }
         // Disable connection pooling: an upgrade hands over the admin port and may close an idle connection just as it
         // is reused.
         let mut http = reqwest::Client::builder().no_proxy().timeout(TEST_TIMEOUT).pool_max_idle_per_host(0);

@@ -16,15 +16,11 @@ shards:
 # Checks on each shard that a meeting can start.
 jitsi:
   domain: meet.test
-  # open, jwt or password. A shard that admits more people gets no rooms.
+  # The weakest acceptable login. A shard that admits more people gets no rooms.
   login: password
   guests: true
 
-# If a shard fails, browsers rejoin on another one without a reload.
-tunnels: { rejoin: true }
-# The meeting keeps its password, lobby and moderators. All shards need this key.
+# A meeting that moves keeps its password, lobby and moderators. All shards need this key.
 shard_module: { key_file: module.key }
-# If no other shard is left, a drained one takes the meeting.
-rooms: { fail_over_to_drained: true }
-# Rooms keep their shards when the proxy restarts.
-snapshot: on
+# Keeps the names of rooms secret. Another key would discard all pins.
+rooms: { key_file: room.key }

@@ -1,4 +1,4 @@
-//! Checks that the result refuses all clients if, and only if, it lacks a rule that may restrict access.
+//! Checks that the result fails `check` if, and only if, it lacks a rule that may restrict access.
 
 use proxy_config::RouteAction;
 
@@ -82,16 +82,10 @@ fn variants(cases: &str) -> impl Iterator<Item = (&str, String)> {
     })
 }
 
-fn parsed(yaml: &str) -> Config {
-    Config::parse(yaml, Path::new("roompin.yaml")).unwrap_or_else(|errors| panic!("{errors}\n{yaml}")).config
-}
-
-/// Whether the first route responds with 503 to every request.
-fn refuses_all(yaml: &str) -> bool {
-    parsed(yaml).routes.first().is_some_and(|route| {
-        let matches_all = route.hosts.is_empty() && route.paths.is_empty() && route.exact_paths.is_empty();
-        matches_all && matches!(&route.action, RouteAction::Respond(response) if response.status == 503)
-    })
+/// Whether `check` rejects the result because of its access rules.
+fn fails_check(yaml: &str) -> bool {
+    let errors = Config::parse(&crate::draft::complete(yaml), Path::new("roompin.yaml")).err();
+    errors.is_some_and(|errors| errors.findings.iter().any(|error| error.field == "unconverted_access_rules"))
 }
 
 /// Deletes the marked lines, as the report describes.
@@ -107,9 +101,9 @@ fn lost_restriction_closes_the_site_until_the_marked_lines_are_deleted() {
         let yaml = yaml.unwrap();
         let marked: Vec<_> = notes.iter().filter(|note| note.is_lost_restriction).collect();
 
-        assert!(is_closed && refuses_all(&yaml), "{case}\n{yaml}");
+        assert!(is_closed && fails_check(&yaml), "{case}\n{yaml}");
         assert!(matches!(marked[..], [note] if note.verdict.needs_decision()), "{case}\n{marked:#?}");
-        assert!(!refuses_all(&opened(&yaml)), "{case}\n{yaml}");
+        assert!(!fails_check(&opened(&yaml)), "{case}\n{yaml}");
     }
 }
 
@@ -119,7 +113,7 @@ fn other_differences_leave_the_site_open() {
     for (case, text) in variants(OPEN) {
         let yaml = imported(&text, None, directory.path()).yaml.unwrap();
 
-        assert!(!refuses_all(&yaml) && !yaml.contains(CLOSED_MARK), "{case}\n{yaml}");
+        assert!(!fails_check(&yaml) && !yaml.contains(CLOSED_MARK), "{case}\n{yaml}");
     }
 }
 
@@ -149,31 +143,15 @@ fn list_of_banned_rooms_that_is_too_long_closes_the_site() {
     let text = BASE.replace("#frontend", &format!("http-request deny if {{ urlp(room){rooms} }}"));
     let Imported { yaml, refused, .. } = imported(&text, None, Path::new("/"));
 
-    assert!(refuses_all(&yaml.unwrap()));
+    assert!(fails_check(&yaml.unwrap()));
     assert!(matches!(&refused[..], [reason] if reason.starts_with("rooms.banned")), "{refused:?}");
-}
-
-#[test]
-fn closed_site_refuses_relayed_connections_too() {
-    let directory = certificates();
-    let rule = "tcp-request connection reject unless { src 10.0.0.0/8 }\ndefault_backend to_https";
-    let base = include_str!("turn.cfg").replace("default_backend to_https", rule);
-
-    for (lines, denied) in [("", 0), ("http-request deny if { src 192.0.2.1 }\n", 1)] {
-        let text = base.replacen("bind 127.0.0.1:8443", &format!("{lines}bind 127.0.0.1:8443"), 1);
-        let yaml = imported(&text, None, directory.path()).yaml.unwrap();
-
-        assert!(parsed(&yaml).front.deny.contains(&"0.0.0.0/0".parse().unwrap()), "{yaml}");
-        assert_eq!(parsed(&opened(&yaml)).front.deny.len(), denied, "{yaml}");
-    }
 }
 
 #[test]
 fn quiet_report_says_that_the_site_is_closed_and_how_to_open_it() {
     let (yaml, report) = run(&BASE.replace("#frontend", "http-request auth"), &[]).unwrap();
 
-    assert!(refuses_all(&yaml));
+    assert!(fails_check(&yaml));
     assert!(report.contains("auth_basic") && report.contains("MAY RESTRICT ACCESS"), "{report}");
-    assert!(report.contains("refuses ALL clients") && report.contains(CLOSED_MARK), "{report}");
-    assert!(!report.contains("never used"), "{report}");
+    assert!(report.contains("does NOT start") && report.contains(CLOSED_MARK), "{report}");
 }

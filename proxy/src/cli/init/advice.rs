@@ -2,12 +2,12 @@
 
 use std::path::{Path, PathBuf};
 
-use proxy_config::defaults;
+use proxy_config::{defaults, new_site::{Key, Written}};
 use proxy_meetings::meeting_check::Application;
 
 use super::{
     Plan,
-    files::{Host, Key, Written},
+    host::Host,
     inquiry::Shard,
     template::{self, PLAIN_PORT},
 };
@@ -77,8 +77,7 @@ fn limits(plan: &Plan<'_>) -> String {
     }
     if plan.site.access.is_none() {
         notes.push(
-            "A shard has only BOSH, so its login was not tested. 'roompin-shard setup' turns on the WebSocket. Set \
-             jitsi.login, so that a shard without that login gets no rooms."
+            "A shard has only BOSH, so its login was not tested. 'roompin-shard setup' turns on the WebSocket."
                 .into(),
         );
     }

@@ -19,7 +19,7 @@ use proxy_config::check_without_files;
 use proxy_meetings::meeting_check::Application;
 
 use self::{directory::Directory, project::Project};
-use super::{Init, InitError, args::ShardArgument, files::Host, template};
+use super::{Init, InitError, args::ShardArgument, template};
 
 const MAX_INPUT_BYTES: u64 = 16 << 20;
 const GUIDE: &str = "docs/docker-compose.md";
@@ -52,7 +52,7 @@ pub(super) fn initialise(options: &Init, path: &Path, out: &mut impl Write) -> R
     let existing = directory.configuration()?;
     let configuration = match &existing {
         Some(existing) => text::replace_hosts(existing, &project, pair).map_err(InitError::File)?,
-        None => new_configuration(options, &project, pair, &mut report)?,
+        None => new_configuration(options, &project, pair, directory.gets_room_key(), &mut report)?,
     };
     if let Some(error) = check_without_files(&configuration).0.first() {
         return Err(InitError::Usage(format!("{}: {}: {}", directory::CONFIGURATION, error.field, error.message)));
@@ -112,6 +112,7 @@ fn new_configuration(
     options: &Init,
     project: &Project,
     pair: Option<Pair>,
+    has_room_key: bool,
     report: &mut String,
 ) -> Result<String, InitError> {
     let web = ShardArgument { name: None, host: own_address().to_string(), port: None };
@@ -137,7 +138,7 @@ fn new_configuration(
     }
 
     let credentials_file = options.credentials_file.as_ref().map(|_| CREDENTIALS_FILE.into());
-    let meetings = template::meetings(&Init { credentials_file, ..options.clone() }, &site, Host::Container);
+    let meetings = template::meetings(&Init { credentials_file, ..options.clone() }, &site, has_room_key);
     Ok(text::configuration(project, pair, &meetings))
 }
 

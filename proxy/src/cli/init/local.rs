@@ -5,7 +5,7 @@
 
 use std::net::{Ipv4Addr, TcpListener};
 
-use super::{Init, InitError, args::ShardArgument, files::Host};
+use super::{Init, InitError, args::ShardArgument, host::Host};
 use crate::cli::ADMIN_PORT_BESIDE_JITSI;
 use crate::cli::DEFAULT_CONFIG;
 

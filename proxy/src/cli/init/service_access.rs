@@ -7,7 +7,9 @@ use std::{
 
 use proxy_config::Checked;
 
-use super::{Init, InitError, files::SERVICE_ACCOUNT};
+use proxy_config::new_site::SERVICE_ACCOUNT;
+
+use super::{Init, InitError};
 
 /// The directories that the unit's `ProtectHome` and `PrivateTmp` hide.
 const HIDDEN_DIRECTORIES: [&str; 5] = ["/home", "/root", "/run/user", "/tmp", "/var/tmp"];

@@ -3,12 +3,11 @@
 use std::net::SocketAddr;
 
 use ipnet::IpNet;
-use proxy_config::{Login, defaults};
+use proxy_config::{Login, defaults, new_site::Key};
 use proxy_meetings::meeting_check::Access;
 
 use super::{
     Init, Plan,
-    files::{Host, Key},
     inquiry::Site,
     local::Ports,
 };
@@ -19,16 +18,16 @@ pub(super) const HEADER: &str = "# Written by 'roompin-proxy init'. All settings
     # Validate changes with 'roompin-proxy check', and apply them with 'roompin-proxy reload'.\n";
 
 /// Returns the keys that the configuration names, or will name after `roompin-shard invite`.
-pub(super) fn keys(options: &Init) -> Vec<Key> {
-    if options.shares_machine() {
-        return vec![Key::Module, Key::Mesh];
-    }
+pub(super) fn keys(plan: &Plan<'_>) -> Vec<Key> {
+    let has_replicas = !plan.options.replicas.is_empty();
+    let keys = [
+        (Key::Room, plan.has_room_key),
+        (Key::Module, true),
+        (Key::Mesh, has_replicas || plan.options.shares_machine()),
+        (Key::AcmeAccount, has_replicas && plan.options.acme.is_some()),
+    ];
 
-    match (options.replicas.is_empty(), &options.acme) {
-        (true, _) => vec![Key::Module],
-        (false, None) => vec![Key::Module, Key::Mesh],
-        (false, Some(_)) => vec![Key::Module, Key::Mesh, Key::AcmeAccount],
-    }
+    keys.into_iter().filter_map(|(key, is_needed)| is_needed.then_some(key)).collect()
 }
 
 /// Returns a configuration with only the settings that are needed to inspect a shard.
@@ -38,15 +37,26 @@ pub(super) fn for_inquiry(options: &Init) -> String {
 }
 
 pub(super) fn render(plan: &Plan<'_>) -> String {
-    let meetings = meetings(plan.options, &plan.site, plan.host);
+    let meetings = meetings(plan.options, &plan.site, plan.has_room_key);
 
     let sections = [HEADER.into(), front(plan), shards(plan), meetings, cluster(plan)];
     sections.into_iter().filter(|section| !section.is_empty()).collect::<Vec<_>>().join("\n")
 }
 
 /// Returns the settings with which meetings are checked, and survive a failure.
-pub(super) fn meetings(options: &Init, site: &Site, host: Host) -> String {
-    format!("{}\n{}", jitsi(options, site.access), survival(host))
+pub(super) fn meetings(options: &Init, site: &Site, has_room_key: bool) -> String {
+    let mut text = format!(
+        "{}\n# A meeting that moves keeps its password, lobby and moderators. All shards need this key.\n\
+         shard_module: {{ key_file: {} }}\n",
+        jitsi(options, site.access),
+        Key::Module.file_name()
+    );
+
+    if has_room_key {
+        text += "# Keeps the names of rooms secret. Another key would discard all pins.\n";
+        text += &format!("rooms: {{ key_file: {} }}\n", Key::Room.file_name());
+    }
+    text
 }
 
 fn front(plan: &Plan<'_>) -> String {
@@ -142,12 +152,9 @@ fn shard_tls(options: &Init) -> String {
 fn jitsi(options: &Init, access: Option<Access>) -> String {
     let mut text = format!("# Checks on each shard that a meeting can start.\njitsi:\n{}", site(options));
 
-    text += "  # open, jwt or password. A shard that admits more people gets no rooms.\n";
-    let Some(access) = access else { return text + "  # login: password\n" };
-
-    text += &format!("  login: {}\n", access.login.as_str());
-    if access.login != Login::Open {
-        text += &format!("  guests: {}\n", access.guests);
+    if let Some(Access { login, guests, .. }) = access.filter(|access| access.login != Login::Open) {
+        text += "  # The weakest acceptable login. A shard that admits more people gets no rooms.\n";
+        text += &format!("  login: {}\n  guests: {guests}\n", login.as_str());
     }
     text
 }
@@ -163,25 +170,6 @@ fn site(options: &Init) -> String {
     ];
 
     fields.into_iter().filter_map(|(name, value)| Some(format!("  {name}: {}\n", scalar(value?)))).collect()
-}
-
-fn survival(host: Host) -> String {
-    let snapshot = match host {
-        Host::Container => format!("{{ path: {}pins }}", host.state_directory().unwrap_or_default()),
-        Host::Systemd | Host::Directory => "on".into(),
-    };
-
-    format!(
-        "# If a shard fails, browsers rejoin on another one without a reload.\n\
-         tunnels: {{ rejoin: true }}\n\
-         # The meeting keeps its password, lobby and moderators. All shards need this key.\n\
-         shard_module: {{ key_file: {} }}\n\
-         # If no other shard is left, a drained one takes the meeting.\n\
-         rooms: {{ fail_over_to_drained: true }}\n\
-         # Rooms keep their shards when the proxy restarts.\n\
-         snapshot: {snapshot}\n",
-        Key::Module.file_name()
-    )
 }
 
 fn cluster(plan: &Plan<'_>) -> String {

@@ -1,4 +1,4 @@
-use std::{fs, os::unix::fs::PermissionsExt, path::Path};
+use std::path::Path;
 
 use clap::Parser;
 use proxy_config::{Login, check_without_files};
@@ -6,7 +6,6 @@ use proxy_meetings::meeting_check::{Access, Application, Survey, SurveyError};
 
 use super::{
     args::{ShardArgument, SiteName},
-    files::Written,
     inquiry::{Attempt, Inquiry, TLS_PORTS, conclude},
     *,
 };
@@ -44,7 +43,7 @@ fn inquiry(number: u8, ports: &[u16], login: Login) -> Inquiry {
 fn plan(options: &Init, host: Host) -> Plan<'_> {
     let site = conclude(&[1, 2].map(|number| inquiry(number, &[443], Login::Password))).unwrap();
     let proxies = [IpAddr::from([10, 0, 0, 1])].into_iter().chain(options.replicas.clone()).collect();
-    Plan { options, site, host, proxies, local_ports: None }
+    Plan { options, site, host, has_room_key: true, proxies, local_ports: None }
 }
 
 #[test]
@@ -155,13 +154,14 @@ fn every_combination_of_options_is_valid_and_turns_everything_on() {
             let path = directory.path().join("roompin.yaml");
             let options = options(&format!("{site} 10.0.0.11{front}{replicas}"));
 
-            let mut files = NewFiles::beside(&path).unwrap();
-            files.add_keys(&template::keys(&options)).unwrap();
-            files.finish(&template::render(&plan(&options, Host::Directory))).unwrap();
+            let (plan, mut files) = (plan(&options, Host::Directory), NewFiles::beside(&path).unwrap());
+            files.add_keys(&template::keys(&plan)).unwrap();
+            files.finish(&template::render(&plan)).unwrap();
 
             let Checked { loaded, extensions, .. } = Checked::load(&path).unwrap_or_else(|errors| panic!("{errors}"));
             assert_eq!(loaded.warnings, [], "{site}{front}{replicas}");
             assert!(extensions.is_rejoin_automatic && extensions.shard_module.is_some());
+            assert!(extensions.fail_over_to_drained && loaded.config.rooms.key_file.is_some());
             assert!(loaded.config.snapshot.is_some() && extensions.jitsi.unwrap().login == Some(Login::Password));
             assert_eq!(loaded.config.cluster.is_some(), !replicas.is_empty());
             assert!(loaded.config.tls.and_then(|tls| tls.acme).is_none_or(|acme| acme.state.is_some()));
@@ -179,29 +179,10 @@ fn text_from_the_command_line_stays_a_value() {
 }
 
 #[test]
-fn keys_are_private_and_no_file_is_overwritten_or_left_behind() {
-    let directory = tempfile::tempdir().unwrap();
-    let [config, module, mesh] = ["roompin.yaml", "module.key", "mesh.key"].map(|name| directory.path().join(name));
-    let keys = template::keys(&options("meet.example.org 10.0.0.11 --replica 10.0.0.2"));
-    fs::write(&module, "existing").unwrap();
-
-    NewFiles::beside(&config).unwrap().add_keys(&keys).unwrap();
-    assert!(!mesh.exists(), "an unfinished run must remove its keys");
-
-    let mut files = NewFiles::beside(&config).unwrap();
-    files.add_keys(&keys).unwrap();
-    let written = files.finish("text").unwrap();
-    assert_eq!((written.new_keys, written.existing_keys), (vec![mesh.clone()], vec![module.clone()]));
-    assert_eq!(fs::read_to_string(module).unwrap(), "existing");
-    assert_eq!(mesh.metadata().unwrap().permissions().mode() & 0o777, 0o600);
-    assert!(NewFiles::beside(&config).is_err());
-}
-
-#[test]
 fn advice_names_all_trusted_addresses_and_ends_with_the_next_command() {
     let options = options("meet.example.org 10.0.0.11 --behind 10.0.0.100 --behind 127.0.0.1 --replica 10.0.0.2");
     let advice = |host, file: &str| {
-        let written = Written { config_file: Path::new(file).into(), new_keys: Vec::new(), existing_keys: Vec::new() };
+        let written = new_site::Written { config_file: Path::new(file).into(), new_keys: Vec::new(), existing_keys: Vec::new() };
         advice::render(&plan(&options, host), &written)
     };
 

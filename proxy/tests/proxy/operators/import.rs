@@ -7,7 +7,7 @@ use std::{
     process::Command,
 };
 
-use crate::support::{TestProxy, stub};
+use crate::support::{TestProxy, proxy::TEST_TIMEOUT, stub};
 
 /// HAProxy's listen address in the test configurations.
 const LISTEN: &str = "127.0.0.9:80";
@@ -94,10 +94,29 @@ async fn site_with_a_password_admits_nobody_until_the_operator_opens_it() {
     let closed = String::from_utf8(import.unwrap().stdout).unwrap().replace(LISTEN, "@LISTEN@");
     let opened: String = closed.split_inclusive('\n').filter(|line| !line.ends_with("# closed by import\n")).collect();
 
-    for (yaml, status) in [(closed, 503), (opened, 200)] {
-        let proxy = TestProxy::start(&yaml).await;
-        assert_eq!(proxy.get(&format!("{ROOM}board")).await.status, status, "{yaml}");
-    }
+    let mut proxy = TestProxy::launch(&closed);
+    assert_eq!(proxy.process.wait(TEST_TIMEOUT).await.code(), Some(64));
+    assert_eq!(TestProxy::start(&opened).await.get(&format!("{ROOM}board")).await.status, 200);
+}
+
+#[test]
+fn peers_become_replicas_and_check_fails_without_their_keys() {
+    let directory = tempfile::tempdir().unwrap();
+    let configuration = "peers all\n peer one 192.0.2.21:1024\n peer two 192.0.2.22:1024\n\
+        listen meet\n mode http\n bind :80\n stick-table type string size 1k expire 5m peers all\n \
+        stick on urlp(room)\n server a 192.0.2.1:80\n";
+    fs::write(directory.path().join("haproxy.cfg"), configuration).unwrap();
+    let run = |arguments: &[&str]| {
+        Command::new(env!("CARGO_BIN_EXE_roompin-proxy")).args(arguments).current_dir(&directory).output().unwrap()
+    };
+
+    fs::write(directory.path().join("printed.yaml"), run(&["import", "haproxy.cfg"]).stdout).unwrap();
+    let errors = String::from_utf8(run(&["check", "printed.yaml"]).stderr).unwrap();
+    assert!(errors.contains("rooms.key_file") && errors.contains("cluster.key_file"), "{errors}");
+
+    assert!(run(&["import", "haproxy.cfg", "--out", "roompin.yaml"]).status.success());
+    let checked = run(&["check", "roompin.yaml"]);
+    assert!(String::from_utf8_lossy(&checked.stdout).contains("192.0.2.22:7946"), "{checked:?}");
 }
 
 #[test]

@@ -11,9 +11,10 @@ use std::{
 };
 
 use common::atomic_file::replace;
+use proxy_config::new_site::{self, Key};
 
 use super::CREDENTIALS_FILE;
-use crate::cli::init::{InitError, files::Key};
+use crate::cli::init::InitError;
 
 pub(super) const CONFIGURATION: &str = "roompin/proxy/roompin.yaml";
 const OVERRIDE: &str = "roompin.yml";
@@ -56,6 +57,10 @@ impl Directory {
         self.read(CONFIGURATION)
     }
 
+    pub(super) fn gets_room_key(&self) -> bool {
+        new_site::gets_room_key(&self.path.join(CONFIGURATION))
+    }
+
     /// Keeps the existing keys. Compose takes no notice of the files until the last step.
     pub(super) fn write(
         &self,
@@ -72,6 +77,10 @@ impl Directory {
                 .map_err(|error| failure(&path, &error))?;
         }
 
+        // This comes first, because a mesh key without a room key marks a site that has the built-in one.
+        if self.gets_room_key() {
+            self.key(Key::Room)?;
+        }
         let module_key = self.key(Key::Module)?;
         self.key(Key::Mesh)?;
         let shard_key = self.read("roompin/shard/shard.key")?.unwrap_or(module_key);

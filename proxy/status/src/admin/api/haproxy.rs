@@ -49,7 +49,7 @@ async fn restart_obstacle(state: &AdminState) -> Option<String> {
 
     let cluster = state.routing.cluster.as_ref();
     let has_replica = cluster.is_some_and(|cluster| cluster.view().members.iter().any(|it| it.link.is_some()));
-    (!has_replica).then(|| "There is no snapshot, so a restart would move rooms. Set 'snapshot: on'.".to_owned())
+    (!has_replica).then(|| "There is no snapshot, so a restart would move rooms. Set snapshot.path.".to_owned())
 }
 
 /// Writes a snapshot now. An existing snapshot is not enough: it lacks the newest rooms, and does not prove that the
