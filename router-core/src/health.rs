@@ -56,11 +56,6 @@ impl RiseFall {
         };
     }
 
-    /// Returns the thresholds as `(rise, fall)`.
-    pub(crate) fn counts(&self) -> (u32, u32) {
-        (self.rise, self.fall)
-    }
-
     /// Returns whether the state is up, which it also is before the first verdict.
     #[must_use]
     pub fn is_up(&self) -> bool {

@@ -10,8 +10,8 @@ use ipnet::{IpNet, Ipv4Net, Ipv6Net};
 use router_core::bans::Bans;
 
 use crate::{
-    AccessLog, Admin, Config, Extensions, Front, HttpProbe, Log, LogFormat, ProbePorts, ProbeTiming, Probes, Rejoin, Rooms, Shards, Shutdown,
-    TlsVersion, Tunnels, Upstream,
+    AccessLog, Admin, Config, Extensions, Front, HttpProbe, Log, LogFormat, ProbePorts, ProbeTiming, Probes, Rejoin,
+    Rooms, Shards, Shutdown, TlsVersion, Tunnels, Upstream,
 };
 
 const fn secs(n: u64) -> Duration {

@@ -28,8 +28,8 @@ use self::{
     prefer::parameter,
 };
 use crate::{
-    AccessLog, Admin, Config, Extensions, Jitsi, Log, LogFormat, Rooms, ShardModule, Shards, Shutdown,
-    Tunnels, Upstream, ban, defaults, haproxy_names, list_file,
+    AccessLog, Admin, Config, Extensions, Jitsi, Log, LogFormat, Rooms, ShardModule, Shards, Shutdown, Tunnels,
+    Upstream, ban, defaults, haproxy_names, list_file,
     report::clip,
     secret,
     section::{Field, Section, Switch},

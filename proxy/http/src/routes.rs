@@ -34,8 +34,8 @@ use super::{
         refusal::Refusal,
         response::{LocalResponse, PLAIN_TEXT},
     },
-    limits::hops,
     info::RequestInfo,
+    limits::hops,
 };
 
 /// Paths that load balancers poll every few seconds over plain HTTP.

@@ -10,7 +10,10 @@ use std::{
 
 use clap::Args;
 use common::manual;
-use proxy_config::{Config, new_site::{Key, NewFiles, WriteError, Written}};
+use proxy_config::{
+    Config,
+    new_site::{Key, NewFiles, WriteError, Written},
+};
 
 use crate::{
     Imported,
@@ -97,8 +100,8 @@ fn convert(args: &Import, out: &mut impl Write, err: &mut impl Write) -> Result<
     let selection = selection.unwrap_or(Selection::Automatic);
 
     let imported = import(&texts, &file_names.join(", "), args.join.as_deref(), selection, &context);
-    let Imported { yaml, refused, notes, shards, routes, lacks_certificate, keys, is_closed, domain } =
-        imported.map_err(|error| match error {
+    let Imported { yaml, refused, notes, shards, routes, lacks_certificate, keys, is_closed, domain } = imported
+        .map_err(|error| match error {
             ImportError::IfDepth { file, line } => {
                 format!("{}:{line}: {error}", file_names.get(file).map_or("", String::as_str))
             }
@@ -127,8 +130,13 @@ fn convert(args: &Import, out: &mut impl Write, err: &mut impl Write) -> Result<
 
     let result = draft::complete(&yaml);
     let written = match &args.out {
-        Some(path) => write_site(path, &result, &keys).map(|written| next_steps::copy_keys(&written)).map_err(|error| error.to_string()),
-        None => out.write_all(result.as_bytes()).map(|()| next_steps::create_keys(&keys)).map_err(|error| format!("stdout: {error}")),
+        Some(path) => write_site(path, &result, &keys)
+            .map(|written| next_steps::copy_keys(&written))
+            .map_err(|error| error.to_string()),
+        None => out
+            .write_all(result.as_bytes())
+            .map(|()| next_steps::create_keys(&keys))
+            .map_err(|error| format!("stdout: {error}")),
     };
     let key_notes = match written {
         Ok(notes) => notes,

@@ -12,7 +12,10 @@ use std::{
     net::SocketAddr,
 };
 
-use proxy_config::{defaults::{CLUSTER_LISTEN, HAPROXY_LISTEN}, new_site::Key};
+use proxy_config::{
+    defaults::{CLUSTER_LISTEN, HAPROXY_LISTEN},
+    new_site::Key,
+};
 
 use self::tls::Tls;
 pub(crate) use self::{

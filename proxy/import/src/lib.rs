@@ -26,7 +26,10 @@ mod words;
 
 use std::path::Path;
 
-use proxy_config::{Config, Finding, new_site::{self, Key}};
+use proxy_config::{
+    Config, Finding,
+    new_site::{self, Key},
+};
 
 use self::{
     context::{ImportContext, Selection},
@@ -158,9 +161,7 @@ fn comment_out_invalid(yaml: &str, output_path: &Path, refused: &mut Vec<(String
             let line_index = usize::try_from(at.as_ref()?.line).ok()?.checked_sub(1)?;
             let line = lines.get_mut(line_index)?;
             let is_item = line.trim_start().starts_with("- ");
-            let is_essential = field.starts_with("tls")
-                || field.starts_with("routes")
-                || field.contains(".tls");
+            let is_essential = field.starts_with("tls") || field.starts_with("routes") || field.contains(".tls");
 
             // Later errors may be consequences of the first one, so they are left for the next parse. Errors in list
             // items are handled immediately: they are independent, and there may be too many to parse the file again

@@ -10,14 +10,19 @@ const CREATE_KEY: &str = "openssl rand -hex 32 | sudo install -g roompin -m 640 
 /// Names the keys that were written with the result.
 pub(crate) fn copy_keys(written: &Written) -> String {
     let keys = written.new_keys.iter().chain(&written.existing_keys);
-    let note = |key: &std::path::PathBuf| format!("note: the result needs {}. Give every replica a copy of it.\n", key.display());
+    let note = |key: &std::path::PathBuf| {
+        format!("note: the result needs {}. Give every replica a copy of it.\n", key.display())
+    };
     keys.map(note).collect()
 }
 
 /// Explains how to create the keys of a result that was printed.
 pub(crate) fn create_keys(keys: &[Key]) -> String {
     let note = |key: &Key| {
-        format!("note: the result needs a key. Create it once for all replicas: {CREATE_KEY} /etc/roompin/{}\n", key.file_name())
+        format!(
+            "note: the result needs a key. Create it once for all replicas: {CREATE_KEY} /etc/roompin/{}\n",
+            key.file_name()
+        )
     };
     keys.iter().map(note).collect()
 }

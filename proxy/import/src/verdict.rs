@@ -62,10 +62,7 @@ impl fmt::Display for Note {
         detail.lines().try_for_each(|line| write!(f, "\n      {}", printable(line)))?;
 
         if self.is_lost_restriction {
-            write!(
-                f,
-                "\n      MAY RESTRICT ACCESS: the result does not start until you have decided on this line"
-            )?;
+            write!(f, "\n      MAY RESTRICT ACCESS: the result does not start until you have decided on this line")?;
         }
         Ok(())
     }

@@ -16,13 +16,14 @@ use std::{
 };
 
 use common::manual;
-use proxy_config::{Checked, ConfigErrors, Finding, new_site::{self, NewFiles, WriteError}, report_warnings};
+use proxy_config::{
+    Checked, ConfigErrors, Finding,
+    new_site::{self, NewFiles, WriteError},
+    report_warnings,
+};
 
 pub(super) use self::args::Init;
-use self::{
-    host::Host,
-    inquiry::Site,
-};
+use self::{host::Host, inquiry::Site};
 use super::{EXIT_UNAVAILABLE, EXIT_USAGE};
 
 /// `EX_CANTCREAT` of sysexits.h.

@@ -74,9 +74,7 @@ mod tests {
     /// Returns whether all fields of `old` have the same values in `new`. A missing field is read as null.
     fn is_contained(old: &Value, new: &Value) -> bool {
         match (old, new) {
-            (Value::Object(old), _) => {
-                old.iter().all(|(name, old)| is_contained(old, &new[name]))
-            }
+            (Value::Object(old), _) => old.iter().all(|(name, old)| is_contained(old, &new[name])),
             (Value::Array(old), Value::Array(new)) => {
                 old.len() == new.len() && old.iter().zip(new).all(|(old, new)| is_contained(old, new))
             }

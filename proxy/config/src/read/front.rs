@@ -7,7 +7,7 @@ use http::{HeaderName, HeaderValue};
 
 use super::listen::listen_references;
 use crate::{
-    Front, Route, defaults, list_file,
+    Front, Route, list_file,
     section::{Field, Section},
     text,
     units::{HOUR, MILLISECOND, MINUTE, SECOND, parse_switch},
@@ -86,7 +86,10 @@ pub(super) fn read(mut s: Section<'_>, listen: &[(Option<Field<'_>>, SocketAddr)
 
     let has_allow = routes.iter().any(|route| route.allow.is_some());
     if has_allow && front.has_default_trust && !front.accept_proxy.is_empty() {
-        s.warn("accept_proxy", "routes with allow admit nobody on it until front.trusted_proxies lists your load balancers");
+        s.warn(
+            "accept_proxy",
+            "routes with allow admit nobody on it until front.trusted_proxies lists your load balancers",
+        );
     }
 
     front

@@ -68,7 +68,10 @@ pub(super) fn read(root: &mut Section<'_>, config: &Config) -> Option<Haproxy> {
     if allow.is_none()
         && let Some(peer) = peers.iter().find(|peer| peer.address.is_none())
     {
-        s.warn("peers", format!("\"{}\" can connect only from this machine; give it an address, or set allow", peer.name));
+        s.warn(
+            "peers",
+            format!("\"{}\" can connect only from this machine; give it an address, or set allow", peer.name),
+        );
     }
 
     let teach = s.read("teach", true, Field::boolean);

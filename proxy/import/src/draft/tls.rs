@@ -22,11 +22,6 @@ pub(crate) struct Tls {
 }
 
 impl Tls {
-    /// Whether some connections are relayed, and so pass no route.
-    pub(super) fn has_relays(&self) -> bool {
-        self.turn.is_some() || !self.passthrough.is_empty()
-    }
-
     pub(super) fn write(&self, out: &mut String) -> fmt::Result {
         if self.listen.is_empty() {
             return Ok(());

@@ -1,8 +1,7 @@
 //! Checks that the result fails `check` if, and only if, it lacks a rule that may restrict access.
 
-use proxy_config::RouteAction;
-
 use super::*;
+use crate::draft::CLOSED_MARK;
 
 const BASE: &str = "defaults\nmode http\n#defaults\n\
     frontend web\nbind :80\n#frontend\nuse_backend pad if { path_beg /pad }\ndefault_backend meet\n\
@@ -84,7 +83,7 @@ fn variants(cases: &str) -> impl Iterator<Item = (&str, String)> {
 
 /// Whether `check` rejects the result because of its access rules.
 fn fails_check(yaml: &str) -> bool {
-    let errors = Config::parse(&crate::draft::complete(yaml), Path::new("roompin.yaml")).err();
+    let errors = Config::parse(&draft::complete(yaml), Path::new("roompin.yaml")).err();
     errors.is_some_and(|errors| errors.findings.iter().any(|error| error.field == "unconverted_access_rules"))
 }
 

@@ -2,7 +2,10 @@
 
 use std::path::{Path, PathBuf};
 
-use proxy_config::{defaults, new_site::{Key, Written}};
+use proxy_config::{
+    defaults,
+    new_site::{Key, Written},
+};
 use proxy_meetings::meeting_check::Application;
 
 use super::{
@@ -77,8 +80,7 @@ fn limits(plan: &Plan<'_>) -> String {
     }
     if plan.site.access.is_none() {
         notes.push(
-            "A shard has only BOSH, so its login was not tested. 'roompin-shard setup' turns on the WebSocket."
-                .into(),
+            "A shard has only BOSH, so its login was not tested. 'roompin-shard setup' turns on the WebSocket.".into(),
         );
     }
     if shards.iter().any(|shard| shard.survey.is_path_a_tenant) {

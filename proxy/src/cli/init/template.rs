@@ -6,11 +6,7 @@ use ipnet::IpNet;
 use proxy_config::{Login, defaults, new_site::Key};
 use proxy_meetings::meeting_check::Access;
 
-use super::{
-    Init, Plan,
-    inquiry::Site,
-    local::Ports,
-};
+use super::{Init, Plan, inquiry::Site, local::Ports};
 
 /// The port for plain HTTP, which needs no privileges.
 pub(super) const PLAIN_PORT: u16 = 8080;

@@ -182,7 +182,8 @@ fn text_from_the_command_line_stays_a_value() {
 fn advice_names_all_trusted_addresses_and_ends_with_the_next_command() {
     let options = options("meet.example.org 10.0.0.11 --behind 10.0.0.100 --behind 127.0.0.1 --replica 10.0.0.2");
     let advice = |host, file: &str| {
-        let written = new_site::Written { config_file: Path::new(file).into(), new_keys: Vec::new(), existing_keys: Vec::new() };
+        let written =
+            new_site::Written { config_file: Path::new(file).into(), new_keys: Vec::new(), existing_keys: Vec::new() };
         advice::render(&plan(&options, host), &written)
     };
 

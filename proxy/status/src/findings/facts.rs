@@ -24,10 +24,7 @@ use proxy_routing::{
     },
     shards::discovery::source_names,
 };
-use router_core::{
-    shard::ShardState,
-    shard_set::Shard,
-};
+use router_core::{shard::ShardState, shard_set::Shard};
 use serde::Serialize;
 
 use super::incidents::{Condition, DETECTION_DELAY, Losses};
@@ -197,8 +194,7 @@ impl ShardFacts<'_> {
     /// Returns whether the shard redirects the meeting check, and the health check has found the setting that causes it.
     pub(super) fn is_in_redirect_loop(&self) -> bool {
         let obstacle = self.assessment.as_ref().and_then(|it| it.seen.obstacle());
-        matches!(obstacle, Some(Obstacle::Login(300..=399)))
-            && self.shard.is_diagnosed
+        matches!(obstacle, Some(Obstacle::Login(300..=399))) && self.shard.is_diagnosed
     }
 
     pub(super) fn health(&self) -> Option<&Health> {

@@ -102,7 +102,8 @@ async fn call_resumes_after_a_restart_of_the_only_replica_that_reaches_its_shard
     let through_relay = named(&[("s0", route.address), ("s1", cluster.shards[1].addr)]);
     cluster
         .start_replicas(3, |n, config| {
-            config.probes = "probes: {grace: 60s, http: off, tcp: {interval: 500ms, timeout: 500ms, rise: 1, fall: 3}}\n";
+            config.probes =
+                "probes: {grace: 60s, http: off, tcp: {interval: 500ms, timeout: 500ms, rise: 1, fall: 3}}\n";
             if n > 0 {
                 config.shards.clone_from(&through_relay);
             }

@@ -52,7 +52,8 @@ async fn another_replica_shows_an_evacuation_and_stops_it_even_if_a_drain_follow
         a.agent_addr().unwrap().port(),
         b.addr
     );
-    let probes = "probes: {http: off, tcp: {interval: 1s, timeout: 1s, rise: 1, fall: 3}, agent: {interval: 1s, timeout: 1s}}\n";
+    let probes =
+        "probes: {http: off, tcp: {interval: 1s, timeout: 1s, rise: 1, fall: 3}, agent: {interval: 1s, timeout: 1s}}\n";
 
     let mut cluster = TestCluster::with(vec![a, b]);
     cluster.start_replicas(2, |_, config| (config.shards, config.probes) = (shards.clone(), probes)).await;

@@ -43,7 +43,7 @@ impl Migration {
         // The admin port has moved off HAProxy's statistics port, but tests cannot share a fixed port.
         let yaml = Imported::of(&text, site.directory(), &["--join", "roompin-1"]).yaml;
         assert!(yaml.contains("127.0.0.1:9090"), "{yaml}");
-        let yaml = yaml.replace("127.0.0.1:9090", "@ADMIN@");
+        let yaml = format!("snapshot: on\n{}", yaml.replace("127.0.0.1:9090", "@ADMIN@"));
 
         Self { haproxy, front, yaml, shards_of_rooms, stubs, site }
     }
@@ -89,7 +89,7 @@ async fn switch_is_not_called_safe_if_rooms_would_move() {
     let closed_port = migration.site.reserve().to_string();
 
     for (part, replacement, obstacle) in [
-        ("snapshot: on", "", "There is no snapshot"),
+        ("snapshot: on", "snapshot: off", "There is no snapshot"),
         ("snapshot: on", "snapshot: {path: missing/pins}", "The pins cannot be saved"),
         ("name: b,", "name: renamed,", "the server b, which matches no shard"),
         (shard_address.as_str(), closed_port.as_str(), "b: the shard is down"),

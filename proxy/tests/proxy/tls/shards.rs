@@ -95,7 +95,9 @@ async fn all_forwarding_paths_use_tls_to_the_shard() {
 #[ignore = "needs nginx: make test-all"]
 async fn rejected_certificate_marks_the_shard_down_with_the_reason() {
     let (a, other) = (TlsShard::start("s0").await, TlsShard::start("s1").await);
-    let with = |tls: &str| format!("{}probes: {{http: off, tcp: {{interval: 200ms, fall: 2, rise: 1}}}}\n", shards(&[&a], tls));
+    let with = |tls: &str| {
+        format!("{}probes: {{http: off, tcp: {{interval: 200ms, fall: 2, rise: 1}}}}\n", shards(&[&a], tls))
+    };
     let proxy = TestProxy::start(&with(&format!("{{ca: \"{}\"}}", other.certificate()))).await;
     let down = proxy.until_state("s0", "down").await;
     assert!(down["why"].as_str().unwrap().contains("certificate"), "{down}");
