@@ -13,6 +13,7 @@ mod shared_port;
 use std::{fs, os::unix::fs::PermissionsExt, path::Path};
 
 use clap::Parser;
+use proxy_config::Checked;
 
 use super::*;
 use crate::{limits::FileError, verdict::Verdict};
@@ -57,6 +58,13 @@ fn imported(text: &str, join: Option<&str>, certificates: &Path) -> Imported {
 struct Cli {
     #[command(flatten)]
     import: command::Import,
+}
+
+/// Loads a printed result beside the key that it names.
+fn checked(yaml: &str) -> Checked {
+    let directory = tempfile::tempdir().unwrap();
+    fs::write(directory.path().join("room.key"), Key::Room.generate().unwrap()).unwrap();
+    Checked::parse(yaml, &directory.path().join("roompin.yaml")).unwrap()
 }
 
 /// Runs the command with `--quiet` on a file that holds `text`. Returns the result and the report, or the error.

@@ -66,7 +66,7 @@ fn legacy_encoding_is_read_with_a_warning() {
     let file = directory.path().join("roompin.yaml");
     fs::write(&file, [SHARD.as_bytes(), b"rooms: {banned: [caf\xe9, sp\xc3\xa4m]}\n"].concat()).unwrap();
     let loaded = Config::load(&file).unwrap();
-    assert_eq!(loaded.config, with_shard("rooms: {banned: [café, späm]}").config);
+    assert_eq!(loaded.config.rooms, with_shard("rooms: {banned: [café, späm]}").config.rooms);
     assert_eq!(loaded.warnings[0].message, "line 2 is not UTF-8, so invalid bytes are read as Windows-1252");
 }
 

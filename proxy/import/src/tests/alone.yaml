@@ -1,5 +1,6 @@
 # Generated from haproxy.cfg by `roompin-proxy import`. docs/reference/configuration.md explains each field.
 rooms:
+#+  key_file: room.key
   tenant_in_key: false
   ttl: 1h
 shards:
@@ -22,11 +23,9 @@ probes:
     interval: 3s
     rise: 1
     fall: 1
-# The meeting check and the silent rejoin are off: set jitsi.domain and tunnels.rejoin: true.
+# The meeting check and the silent rejoin are off: set jitsi.domain.
 # Keeps a meeting's password, lobby and moderators if it moves. Set up the shards first.
 #shard_module: { key_file: /etc/roompin/module.key }
-# Keeps rooms on their shards across a restart. Without systemd, saves them beside this file.
-snapshot: on
 # Joins the running HAProxy, so that no room moves: docs/migrate-haproxy.md.
 #haproxy:
 #  listen: "[::]:1024"

@@ -1,21 +1,19 @@
 # Generated from haproxy.cfg by `roompin-proxy import`. docs/reference/configuration.md explains each field.
+#+unconverted_access_rules: true # closed by import
 listen:
   - "0.0.0.0:80"
-# HAProxy's access rules are not all carried over: see the report. # closed by import
 routes:
-  - { respond: 503, body: "This site is closed until its operator has carried over HAProxy's access rules.\n" } # closed by import
   - { exact_path: ["/admin"], respond: 403 }
   - { exact_path: ["/one"], redirect: "/", keep_path: false, status: 302 }
 rooms:
+#+  key_file: room.key
   banned: ["spam*", "junk*", "*casino*", "acme/*", one, "two words", "*-test"]
 shards:
   static:
     - { name: s, address: "10.0.0.1:80" }
-# The meeting check and the silent rejoin are off: set jitsi.domain and tunnels.rejoin: true.
+# The meeting check and the silent rejoin are off: set jitsi.domain.
 # Keeps a meeting's password, lobby and moderators if it moves. Set up the shards first.
 #shard_module: { key_file: /etc/roompin/module.key }
-# Keeps rooms on their shards across a restart. Without systemd, saves them beside this file.
-snapshot: on
 
 # 3: carried over: bind *:80
 #      listen
@@ -37,26 +35,26 @@ snapshot: on
 #      decide: a banned room always gets 403, on every listener, in every spelling, and also for its page
 # 11: NOT carried over: http-request deny if { urlp(room),lower -f /etc/haproxy/rooms.lst }
 #      add the names in /etc/haproxy/rooms.lst to rooms.banned_file manually, as they are
-#      MAY RESTRICT ACCESS: the result refuses all clients until you have decided on this line
+#      MAY RESTRICT ACCESS: the result does not start until you have decided on this line
 # 12: NOT carried over: http-request deny if { urlp(room),map_beg(/etc/haproxy/beg.map) -m found }
 #      add the names in /etc/haproxy/beg.map to rooms.banned_file manually, as NAME*
-#      MAY RESTRICT ACCESS: the result refuses all clients until you have decided on this line
+#      MAY RESTRICT ACCESS: the result does not start until you have decided on this line
 # 13: NOT carried over: http-request deny if !spam
 #      this rule has additional conditions; to ban these rooms unconditionally, add them to rooms.banned manually
-#      MAY RESTRICT ACCESS: the result refuses all clients until you have decided on this line
+#      MAY RESTRICT ACCESS: the result does not start until you have decided on this line
 # 14: NOT carried over: http-request deny if { urlp(room) office } late
 #      this rule has additional conditions; to ban these rooms unconditionally, add them to rooms.banned manually
-#      MAY RESTRICT ACCESS: the result refuses all clients until you have decided on this line
+#      MAY RESTRICT ACCESS: the result does not start until you have decided on this line
 # 15: carried over: http-request deny if { path /admin }
 #      routes
 # 16: NOT carried over: http-request deny if late
 #      routes match only the host, the path, the listener and the client's network, and cannot express date(0) gt 5
 #      The result handles requests as if this rule did not exist.
-#      MAY RESTRICT ACCESS: the result refuses all clients until you have decided on this line
+#      MAY RESTRICT ACCESS: the result does not start until you have decided on this line
 # 17: NOT carried over: http-request deny if { urlp_reg(room) ^x }
 #      routes match only the host, the path, the listener and the client's network, and cannot express urlp_reg(room) ^x
 #      The result handles requests as if this rule did not exist.
-#      MAY RESTRICT ACCESS: the result refuses all clients until you have decided on this line
+#      MAY RESTRICT ACCESS: the result does not start until you have decided on this line
 # 18: carried over: http-request redirect location / if { path /one }
 #      routes
 # 19: carried over: default_backend b

@@ -30,6 +30,7 @@ routes:
   - { host: [pad.example.org], listen: ["0.0.0.0:443"], to: ["localhost:9001", "10.0.0.6:9001"] }
   - { listen: ["0.0.0.0:80"], redirect: https, status: 302 }
 rooms:
+#+  key_file: room.key
   tenant_in_key: false
   ttl: 10m
 upstream:
@@ -45,15 +46,9 @@ shards:
 probes:
   tcp:
     interval: 5s
-  http:
-    path: /http-bind
-    optional: true
-    interval: 5s
-# The meeting check and the silent rejoin are off: set jitsi.domain and tunnels.rejoin: true.
+# The meeting check and the silent rejoin are off: set jitsi.domain.
 # Keeps a meeting's password, lobby and moderators if it moves. Set up the shards first.
 #shard_module: { key_file: /etc/roompin/module.key }
-# Keeps rooms on their shards across a restart. Without systemd, saves them beside this file.
-snapshot: on
 log:
   access: requests
 # Joins the running HAProxy, so that no room moves: docs/migrate-haproxy.md.

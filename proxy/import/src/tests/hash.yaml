@@ -2,17 +2,16 @@
 listen:
   - "0.0.0.0:80"
 rooms:
+#+  key_file: room.key
   tenant_in_key: false
 shards:
   static:
     - { name: one, address: "10.0.0.11:80" }
   dns:
     - { host: localhost, shard: two, port: 8000 }
-# The meeting check and the silent rejoin are off: set jitsi.domain and tunnels.rejoin: true.
+# The meeting check and the silent rejoin are off: set jitsi.domain.
 # Keeps a meeting's password, lobby and moderators if it moves. Set up the shards first.
 #shard_module: { key_file: /etc/roompin/module.key }
-# Keeps rooms on their shards across a restart. Without systemd, saves them beside this file.
-snapshot: on
 
 # 3: not needed: mode http
 #      Roompin always proxies HTTP and WebSocket

@@ -4,16 +4,16 @@ listen:
 routes:
   - { path: ["/chat"], to: ["10.0.0.9:80"] }
   - { path: ["/.well-known/"], to: ["10.0.0.8:80"] }
+rooms:
+#+  key_file: room.key
 shards:
   tls: { ca: "/certificates/one.pem", name: meet.example.org }
   static:
     - { name: alpha, address: "10.0.0.1:80" }
     - { name: beta, address: "10.0.0.2:80" }
-# The meeting check and the silent rejoin are off: set jitsi.domain and tunnels.rejoin: true.
+# The meeting check and the silent rejoin are off: set jitsi.domain.
 # Keeps a meeting's password, lobby and moderators if it moves. Set up the shards first.
 #shard_module: { key_file: /etc/roompin/module.key }
-# Keeps rooms on their shards across a restart. Without systemd, saves them beside this file.
-snapshot: on
 
 # 3: carried over: bind *:80
 #      listen

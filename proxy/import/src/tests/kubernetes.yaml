@@ -5,6 +5,7 @@ front:
   max_connections: 2000
   write_timeout: 50s
 rooms:
+#+  key_file: room.key
   tenant_in_key: false
   ttl: 1d
 upstream:
@@ -13,22 +14,20 @@ upstream:
 shards:
   dns:
     - { srv: _http._tcp.web.jitsi.svc.cluster.local }
-# The meeting check and the silent rejoin are off: set jitsi.domain and tunnels.rejoin: true.
+# The meeting check and the silent rejoin are off: set jitsi.domain.
 # Keeps a meeting's password, lobby and moderators if it moves. Set up the shards first.
 #shard_module: { key_file: /etc/roompin/module.key }
 admin:
   address: "127.0.0.1:9090"
-# Keeps rooms on their shards across a restart. Without systemd, saves them beside this file.
-snapshot: on
 log:
   access: requests
-# Replicas that share pins, replacing HAProxy's peers. Create their shared key first: openssl rand -base64 32 > mesh.key
-#cluster:
-#  listen: 0.0.0.0:7946
-#  key_file: mesh.key
-#  peers:
-#    - "10.0.0.5:7946" # host of haproxy-0
-#    - "10.0.0.6:7946" # host of haproxy-1
+# Replicas that share pins, replacing HAProxy's peers. All need the same keys.
+#+cluster:
+#+  listen: ":7946"
+#+  key_file: mesh.key
+#+  peers:
+#+    - "10.0.0.5:7946" # host of haproxy-0
+#+    - "10.0.0.6:7946" # host of haproxy-1
 # Joins the running HAProxy, so that no room moves: docs/migrate-haproxy.md.
 haproxy:
   listen: "[::]:1024"

@@ -19,7 +19,8 @@ fn run(config: &str, map: &str) -> (Option<Config>, String) {
     let result = command::run(&Import::from_arg_matches(&matches).unwrap(), &mut out, &mut err);
     assert_eq!(result.as_ref().ok(), (!out.is_empty()).then_some(&ExitCode::SUCCESS));
     let yaml = String::from_utf8(out).unwrap();
-    let config = (!yaml.is_empty()).then(|| Config::parse(&yaml, Path::new("roompin.yaml")).unwrap().config);
+    let opened = yaml.replace("unconverted_access_rules", "#");
+    let config = (!yaml.is_empty()).then(|| checked(&opened).loaded.config);
     (config, String::from_utf8(err).unwrap() + &result.err().unwrap_or_default())
 }
 

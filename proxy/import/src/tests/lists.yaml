@@ -15,9 +15,8 @@ routes:
   - { host: [wiki.example.org], allow: ["127.0.0.2/32"], to: ["10.0.0.5:80"] }
   - { respond: 503 }
 rooms:
+#+  key_file: room.key
   banned_file: "/files/rooms.list"
-tunnels:
-  rejoin: true
 shards:
   static:
     - { name: web-10-0-1-1, address: "10.0.1.1:8000" }
@@ -26,8 +25,6 @@ jitsi:
   domain: meet.example.org
 # Keeps a meeting's password, lobby and moderators if it moves. Set up the shards first.
 #shard_module: { key_file: /etc/roompin/module.key }
-# Keeps rooms on their shards across a restart. Without systemd, saves them beside this file.
-snapshot: on
 
 # 3: carried over: crt-base "${CERTIFICATES}"
 #      the TLS settings of the listeners and servers

@@ -1,7 +1,5 @@
 //! Checks the settings that meetings depend on: the meeting check, the rejoin, and the headers for the shards.
 
-use proxy_config::Checked;
-
 use super::*;
 
 const BASE: &str = "defaults\nmode http\nfrontend web\nbind :80\n#frontend\ndefault_backend meet\n\
@@ -21,7 +19,7 @@ fn known_domain_turns_on_the_meeting_check_and_the_rejoin() {
         (&by_host, &[], "rule.example"),
     ] {
         let (yaml, report) = run(text, arguments).unwrap();
-        let extensions = Checked::parse(&yaml, Path::new("roompin.yaml")).unwrap().extensions;
+        let extensions = checked(&yaml).extensions;
 
         assert_eq!(extensions.jitsi.unwrap().domain, domain);
         assert!(extensions.is_rejoin_automatic, "{yaml}");
@@ -43,7 +41,7 @@ fn uncertain_domain_is_not_guessed_and_the_report_says_what_is_off() {
         by_hosts("hdr(host) a.example").replace(":80\n#frontend", ":8443"),
     ] {
         let (yaml, report) = run(&text, &[]).unwrap();
-        let extensions = Checked::parse(&yaml, Path::new("roompin.yaml")).unwrap().extensions;
+        let extensions = checked(&yaml).extensions;
 
         assert!(extensions.jitsi.is_none() && !extensions.is_rejoin_automatic, "{text}\n{yaml}");
         assert!(report.contains("silent rejoin are OFF") && report.contains("--domain HOST"), "{report}");

@@ -6,14 +6,14 @@ tls:
   certificates:
     - { directory: "/certificates" }
   turn: "10.0.0.9:5555"
+rooms:
+#+  key_file: room.key
 shards:
   static:
     - { name: meet, address: "10.0.0.1:80" }
-# The meeting check and the silent rejoin are off: set jitsi.domain and tunnels.rejoin: true.
+# The meeting check and the silent rejoin are off: set jitsi.domain.
 # Keeps a meeting's password, lobby and moderators if it moves. Set up the shards first.
 #shard_module: { key_file: /etc/roompin/module.key }
-# Keeps rooms on their shards across a restart. Without systemd, saves them beside this file.
-snapshot: on
 
 # 3: not needed: mode tcp
 #      Roompin tells HTTP from TURN by ALPN and the first byte, and serves no other protocol

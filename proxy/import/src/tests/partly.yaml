@@ -1,15 +1,16 @@
 # Generated from haproxy.cfg by `roompin-proxy import`. docs/reference/configuration.md explains each field.
+#+unconverted_access_rules: true # closed by import
 listen:
   - "0.0.0.0:80"
 front:
   response_headers: { X-Frame-Options: DENY, X-Site: meet }
   trusted_proxies: []
-# HAProxy's access rules are not all carried over: see the report. # closed by import
 routes:
-  - { respond: 503, body: "This site is closed until its operator has carried over HAProxy's access rules.\n" } # closed by import
   - { exact_path: ["/old"], redirect: "https://example.org/", keep_path: false, status: 302 }
   - { path: ["/admin"], respond: 403 }
   - { host: [wiki.example.org, "*.wiki.example.org"], to: ["10.0.0.5:80", "10.0.0.6:80"], response_headers: { Cache-Control: no-store }, timeout: 10m }
+rooms:
+#+  key_file: room.key
 upstream:
   connect_attempts: 4
   connect_timeout: 1m
@@ -21,15 +22,9 @@ shards:
 probes:
   tcp:
     rise: 100
-  http:
-    path: /http-bind
-    optional: true
-    rise: 100
-# The meeting check and the silent rejoin are off: set jitsi.domain and tunnels.rejoin: true.
+# The meeting check and the silent rejoin are off: set jitsi.domain.
 # Keeps a meeting's password, lobby and moderators if it moves. Set up the shards first.
 #shard_module: { key_file: /etc/roompin/module.key }
-# Keeps rooms on their shards across a restart. Without systemd, saves them beside this file.
-snapshot: on
 
 # 3: not needed: mode http
 #      Roompin always proxies HTTP and WebSocket
@@ -67,11 +62,11 @@ snapshot: on
 # 23: PARTLY carried over: http-request deny if { path_beg -i /admin }
 #      routes
 #      decide: the route's path is case-sensitive: add ignore_case: true
-#      MAY RESTRICT ACCESS: the result refuses all clients until you have decided on this line
+#      MAY RESTRICT ACCESS: the result does not start until you have decided on this line
 # 24: PARTLY carried over: http-request deny if { path_beg /private } { src 127.0.0.2 }
 #      routes
 #      decide: a route can only deny the clients outside a list of networks, so where this rule applies, all clients are treated like those outside the listed networks
-#      MAY RESTRICT ACCESS: the result refuses all clients until you have decided on this line
+#      MAY RESTRICT ACCESS: the result does not start until you have decided on this line
 # 25: NOT carried over: http-request set-header X-Forwarded-Proto https
 #      Roompin derives this header from the connection, or keeps the value from one of front.trusted_proxies
 # 26: PARTLY carried over: http-response add-header X-Frame-Options DENY

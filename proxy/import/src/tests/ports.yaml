@@ -1,4 +1,5 @@
 # Generated from haproxy.cfg by `roompin-proxy import`. docs/reference/configuration.md explains each field.
+#+unconverted_access_rules: true # closed by import
 listen:
   - "0.0.0.0:80"
   - "0.0.0.0:81"
@@ -24,17 +25,14 @@ tls:
   http2: true
 front:
   accept_proxy: ["0.0.0.0:80", "0.0.0.0:81", "10.0.0.8:84", "0.0.0.0:85", "0.0.0.0:86", "0.0.0.0:444"]
-# HAProxy's access rules are not all carried over: see the report. # closed by import
-routes: # closed by import
-  - { respond: 503, body: "This site is closed until its operator has carried over HAProxy's access rules.\n" } # closed by import
+rooms:
+#+  key_file: room.key
 shards:
   static:
     - { name: s, address: "10.0.0.1:80" }
-# The meeting check and the silent rejoin are off: set jitsi.domain and tunnels.rejoin: true.
+# The meeting check and the silent rejoin are off: set jitsi.domain.
 # Keeps a meeting's password, lobby and moderators if it moves. Set up the shards first.
 #shard_module: { key_file: /etc/roompin/module.key }
-# Keeps rooms on their shards across a restart. Without systemd, saves them beside this file.
-snapshot: on
 
 # 3: carried over: crt-base "${CERTIFICATES}"
 #      the TLS settings of the listeners and servers
@@ -82,7 +80,7 @@ snapshot: on
 #      decide: not translated: ca-file /etc/ca.pem
 #      decide: all TLS listeners share one list of certificates, and its first one is the default
 #      decide: tls.min_version is 1.3 for all listeners
-#      MAY RESTRICT ACCESS: the result refuses all clients until you have decided on this line
+#      MAY RESTRICT ACCESS: the result does not start until you have decided on this line
 # 21: PARTLY carried over: bind *:445 ssl crt "${CERTIFICATES}/"
 #      listen, tls
 #      decide: all TLS listeners share one list of certificates, and its first one is the default

@@ -59,7 +59,7 @@ fn rules_become_settings_or_decisions() {
     ] {
         assert_import(&site(rule, SERVER), Path::new("/"), result, decision);
     }
-    assert_import(&site("", &format!("timeout server 5m\n{SERVER}")), Path::new("/"), "timeout: 5m }\nshards:", "");
+    assert_import(&site("", &format!("timeout server 5m\n{SERVER}")), Path::new("/"), "timeout: 5m }\nrooms:", "");
     assert_import(&site("", &format!("timeout tunnel 5s\n{SERVER}")), Path::new("/"), "routes:", "follows the shards");
 }
 

@@ -4,16 +4,15 @@ listen:
 front:
   write_timeout: 50s
 rooms:
+#+  key_file: room.key
   tenant_in_key: false
   ttl: 2h
 shards:
   static:
     - { name: s, address: "10.0.0.1:80" }
-# The meeting check and the silent rejoin are off: set jitsi.domain and tunnels.rejoin: true.
+# The meeting check and the silent rejoin are off: set jitsi.domain.
 # Keeps a meeting's password, lobby and moderators if it moves. Set up the shards first.
 #shard_module: { key_file: /etc/roompin/module.key }
-# Keeps rooms on their shards across a restart. Without systemd, saves them beside this file.
-snapshot: on
 # Joins the running HAProxy, so that no room moves: docs/migrate-haproxy.md.
 haproxy:
   listen: "[::]:1025"

@@ -1,4 +1,5 @@
 # Generated from haproxy.cfg by `roompin-proxy import`. docs/reference/configuration.md explains each field.
+#+unconverted_access_rules: true # closed by import
 listen:
   - "0.0.0.0:8080"
   - "0.0.0.0:80"
@@ -10,13 +11,12 @@ front:
   max_connections: 2000000
   response_headers: { X-Proxy-Region: local }
   write_timeout: 3m
-# HAProxy's access rules are not all carried over: see the report. # closed by import
 routes:
-  - { respond: 503, body: "This site is closed until its operator has carried over HAProxy's access rules.\n" } # closed by import
   - { exact_path: ["/haproxy_health"], listen: ["0.0.0.0:8080"], readiness: true }
   - { exact_path: ["/spam-room", "/casino-night"], listen: ["0.0.0.0:80", "0.0.0.0:81", "0.0.0.0:82", "0.0.0.0:83"], redirect: "/", keep_path: false, status: 302 }
   - { listen: ["0.0.0.0:8080"], respond: 503 }
 rooms:
+#+  key_file: room.key
   ttl: 5m
   banned: [spam-room, casino-night]
 tunnels:
@@ -31,28 +31,22 @@ shards:
     - { name: "1-alpha", address: "10.71.76.252:443", weight: 256, agent_port: 6060 }
     - { name: "2-beta", address: "10.71.77.252:443", weight: 256, agent_port: 6060, state: draining }
 probes:
-  tcp:
-  http:
-    path: /http-bind
-    optional: true
   agent:
     interval: 10s
     rise: 1
     fall: 1
-# The meeting check and the silent rejoin are off: set jitsi.domain and tunnels.rejoin: true.
+# The meeting check and the silent rejoin are off: set jitsi.domain.
 # Keeps a meeting's password, lobby and moderators if it moves. Set up the shards first.
 #shard_module: { key_file: /etc/roompin/module.key }
 admin:
   address: "127.0.0.1:8405"
-# Keeps rooms on their shards across a restart. Without systemd, saves them beside this file.
-snapshot: on
-# Replicas that share pins, replacing HAProxy's peers. Create their shared key first: openssl rand -base64 32 > mesh.key
-#cluster:
-#  listen: 0.0.0.0:7946
-#  key_file: mesh.key
-#  peers:
-#    - "10.71.1.10:7946" # host of haproxy-a
-#    - "10.71.2.10:7946" # host of haproxy-b
+# Replicas that share pins, replacing HAProxy's peers. All need the same keys.
+#+cluster:
+#+  listen: ":7946"
+#+  key_file: mesh.key
+#+  peers:
+#+    - "10.71.1.10:7946" # host of haproxy-a
+#+    - "10.71.2.10:7946" # host of haproxy-b
 # Joins the running HAProxy, so that no room moves: docs/migrate-haproxy.md.
 haproxy:
   listen: "[::]:1024"
@@ -127,11 +121,11 @@ haproxy:
 # 42: NOT carried over: http-request deny if bad_agent
 #      routes match only the host, the path, the listener and the client's network, and cannot express hdr_sub(User-Agent) -i wordpress
 #      The result handles requests as if this rule did not exist.
-#      MAY RESTRICT ACCESS: the result refuses all clients until you have decided on this line
+#      MAY RESTRICT ACCESS: the result does not start until you have decided on this line
 # 43: NOT carried over: http-request deny deny_status 429 if { hdr(referer),map_str(/etc/haproxy/maps/bans.map) -m found }
 #      routes match only the host, the path, the listener and the client's network, and cannot express hdr(referer),map_str(/etc/haproxy/maps/bans.map) -m found
 #      The result handles requests as if this rule did not exist.
-#      MAY RESTRICT ACCESS: the result refuses all clients until you have decided on this line
+#      MAY RESTRICT ACCESS: the result does not start until you have decided on this line
 # 44: not needed: http-request set-header X-Room %[url_param(room),lower] if url_room
 #      this line computes the key of a room; Roompin takes the room and the tenant from the request
 # 45: not needed: acl has_tenant path_reg -i ^/[^/]+/(http-bind|xmpp-websocket|conference-request/v1|config\.js|_unlock)$
@@ -161,10 +155,10 @@ haproxy:
 #      an ACL has no effect by itself; see the rules that use it
 # 57: NOT carried over: http-request redirect location / if banned_room !url_room
 #      add the names in /etc/haproxy/maps/ban-rooms.map to rooms.banned_file manually, as they are
-#      MAY RESTRICT ACCESS: the result refuses all clients until you have decided on this line
+#      MAY RESTRICT ACCESS: the result does not start until you have decided on this line
 # 58: NOT carried over: http-request deny if banned_room url_room
 #      add the names in /etc/haproxy/maps/ban-rooms.map to rooms.banned_file manually, as they are
-#      MAY RESTRICT ACCESS: the result refuses all clients until you have decided on this line
+#      MAY RESTRICT ACCESS: the result does not start until you have decided on this line
 # 59: NOT carried over: http-request set-var(req.pin) req.hdr(X-Group),lower,map(/etc/haproxy/maps/tenants.map)
 #      backend selection by map (tenants or releases): /etc/haproxy/maps/tenants.map cannot be read here, so new rooms go to shards of any backend; provide it, or set rooms.prefer manually
 # 60: NOT carried over: http-request set-map(/etc/haproxy/maps/seen.map) %[src] 1 if bad_agent

@@ -1,4 +1,6 @@
 # Generated from haproxy.cfg by `roompin-proxy import`. docs/reference/configuration.md explains each field.
+rooms:
+#+  key_file: room.key
 upstream:
   connect_attempts: 4
 shards:
@@ -7,11 +9,9 @@ shards:
     - { name: b, address: "10.0.0.4:80", weight: 8 }
     - { name: other, address: "10.0.0.3:80", weight: 7, agent_port: 6060 }
     - { name: c, address: "10.0.0.5:80", weight: 1 }
-# The meeting check and the silent rejoin are off: set jitsi.domain and tunnels.rejoin: true.
+# The meeting check and the silent rejoin are off: set jitsi.domain.
 # Keeps a meeting's password, lobby and moderators if it moves. Set up the shards first.
 #shard_module: { key_file: /etc/roompin/module.key }
-# Keeps rooms on their shards across a restart. Without systemd, saves them beside this file.
-snapshot: on
 
 # 3: carried over: default-server agent-check agent-port 6060 weight 7
 #      the options of the servers that follow

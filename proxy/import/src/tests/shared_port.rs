@@ -48,8 +48,8 @@ const CASES: &[(&str, &str, &str, &str)] = &[
 
 const RULES: &str = "use_backend meet if HTTP\n    use_backend relay if { payload(0,1),hex -m beg 0 }";
 const RELAYED: &str = r#"turn: "10.0.0.9:5555""#;
-const NO_ROUTES: &str = "5555\"\nshards:";
-const NO_TURN: &str = "\" }\nshards:";
+const NO_ROUTES: &str = "5555\"\nrooms:";
+const NO_TURN: &str = "\" }\nrooms:";
 
 /// Variants of a frontend that terminates TLS, in the format of `CASES`.
 const TERMINATING: &[(&str, &str, &str, &str)] = &[

@@ -23,18 +23,18 @@ routes:
   - { path: ["/slow"], listen: ["0.0.0.0:80", "0.0.0.0:443"], to: ["10.0.0.4:80"], timeout: 3610s }
   - { exact_path: ["/dav"], listen: ["0.0.0.0:80", "0.0.0.0:443"], to: ["10.0.0.4:80"], replace_prefix: "/remote.php/dav", timeout: 3610s }
   - { listen: ["0.0.0.0:81"], redirect: "https://meet.example.org", status: 301, response_headers: { X-Test-Moved: "yes" } }
+rooms:
+#+  key_file: room.key
 upstream:
   response_timeout: 2m
 shards:
   static:
     - { name: meet, address: "10.0.0.1:80" }
-# The meeting check and the silent rejoin are off: set jitsi.domain and tunnels.rejoin: true.
+# The meeting check and the silent rejoin are off: set jitsi.domain.
 # Keeps a meeting's password, lobby and moderators if it moves. Set up the shards first.
 #shard_module: { key_file: /etc/roompin/module.key }
 admin:
   address: "127.0.0.1:9091"
-# Keeps rooms on their shards across a restart. Without systemd, saves them beside this file.
-snapshot: on
 
 # 3: not needed: mode http
 #      Roompin always proxies HTTP and WebSocket

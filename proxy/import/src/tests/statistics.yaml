@@ -5,16 +5,16 @@ listen:
 routes:
   - { exact_path: ["/healthz"], listen: ["0.0.0.0:80"], readiness: true }
   - { listen: ["0.0.0.0:80"], to: ["10.0.0.1:80"] }
+rooms:
+#+  key_file: room.key
 shards:
   dns:
     - { srv: _http._tcp.web.example.org }
-# The meeting check and the silent rejoin are off: set jitsi.domain and tunnels.rejoin: true.
+# The meeting check and the silent rejoin are off: set jitsi.domain.
 # Keeps a meeting's password, lobby and moderators if it moves. Set up the shards first.
 #shard_module: { key_file: /etc/roompin/module.key }
 admin:
   address: "127.0.0.1:9100"
-# Keeps rooms on their shards across a restart. Without systemd, saves them beside this file.
-snapshot: on
 
 # 3: carried over: bind *:80
 #      listen

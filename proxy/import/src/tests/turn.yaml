@@ -14,16 +14,16 @@ front:
   trusted_proxies: []
 routes:
   - { path: ["/private"], allow: ["127.0.0.2/32"] }
+rooms:
+#+  key_file: room.key
 upstream:
   connect_timeout: 2s
 shards:
   static:
     - { name: meet, address: "10.0.0.1:80" }
-# The meeting check and the silent rejoin are off: set jitsi.domain and tunnels.rejoin: true.
+# The meeting check and the silent rejoin are off: set jitsi.domain.
 # Keeps a meeting's password, lobby and moderators if it moves. Set up the shards first.
 #shard_module: { key_file: /etc/roompin/module.key }
-# Keeps rooms on their shards across a restart. Without systemd, saves them beside this file.
-snapshot: on
 
 # 3: not needed: mode http
 #      Roompin always proxies HTTP and WebSocket

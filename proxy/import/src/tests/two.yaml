@@ -4,16 +4,15 @@ listen:
 routes:
   - { host: [school.example.org], to: "127.0.0.1:8081" }
 rooms:
+#+  key_file: room.key
   tenant_in_key: false
 shards:
   static:
     - { name: office1, address: "10.0.2.1:80" }
     - { name: office2, address: "10.0.2.2:80" }
-# The meeting check and the silent rejoin are off: set jitsi.domain and tunnels.rejoin: true.
+# The meeting check and the silent rejoin are off: set jitsi.domain.
 # Keeps a meeting's password, lobby and moderators if it moves. Set up the shards first.
 #shard_module: { key_file: /etc/roompin/module.key }
-# Keeps rooms on their shards across a restart. Without systemd, saves them beside this file.
-snapshot: on
 
 # 3: not needed: mode http
 #      Roompin always proxies HTTP and WebSocket

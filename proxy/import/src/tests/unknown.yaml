@@ -1,15 +1,15 @@
 # Generated from haproxy.cfg by `roompin-proxy import`. docs/reference/configuration.md explains each field.
+rooms:
+#+  key_file: room.key
 shards:
   static:
     - { name: x, address: "127.0.0.1:80", weight: 1 }
     - { name: z, address: "10.0.0.1:80", weight: 256 }
   dns:
     - { host: nowhere, shard: "y", port: 80, weight: 1 }
-# The meeting check and the silent rejoin are off: set jitsi.domain and tunnels.rejoin: true.
+# The meeting check and the silent rejoin are off: set jitsi.domain.
 # Keeps a meeting's password, lobby and moderators if it moves. Set up the shards first.
 #shard_module: { key_file: /etc/roompin/module.key }
-# Keeps rooms on their shards across a restart. Without systemd, saves them beside this file.
-snapshot: on
 
 # 1: NOT carried over: stray
 #      this line precedes the first section

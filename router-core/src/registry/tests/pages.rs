@@ -20,7 +20,8 @@ impl Fixture {
 
 #[test]
 fn failures_count_from_the_first_check() {
-    let mut fixture = Fixture::with(&["a", "b"]);
+    let mut fixture = Fixture { registry: Registry::new(RegistrySettings::default()), now: 1000 };
+    fixture.list("dns", &[spec("a", 80), spec("b", 80)]);
     fixture.http_checks("a", 2, Some(Sign::Down));
     assert_eq!(fixture.state("a"), Ready);
     fixture.http_check("a", Some(Sign::Down));
