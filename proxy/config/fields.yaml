@@ -4,6 +4,7 @@
 # shape    What the reader accepts. It is omitted for a scalar. `list`: a scalar or a list of scalars. `map`: keys that
 #          the user defines. `section`: the fields below this path. `switch`: a section, or a scalar such as `off`.
 #          `sections`: a list of sections, whose fields have `[]` in their paths.
+# rare     Lists the field apart, because hardly any site should set it.
 # choices  Keywords that editors offer. The reader ignores their case, and accepts synonyms for some of them.
 # default, values, haproxy, about
 #          Markdown, with links relative to docs/reference/. Editors show `about` as a tooltip.
@@ -102,11 +103,13 @@
     Time for which a shard stays fully usable after it [disappears from DNS](configuration/probes.md#missing-shards).
     With 0, one incomplete response removes shards.
 - path: shards.dns[].min_refresh
+  rare: true
   default: "`1s`"
   values: duration
   haproxy: "`hold valid`"
   about: Minimum interval between lookups, regardless of the TTL.
 - path: shards.dns[].max_refresh
+  rare: true
   default: "`30s`, or a longer `min_refresh`"
   values: duration
   haproxy: "`hold valid`"
@@ -143,10 +146,12 @@
   values: number or name
   about: Port of the web server, as declared in the Service or its pods.
 - path: shards.kubernetes[].shard_label
+  rare: true
   default: "`apps.jit.si/shard`"
   values: label key
   about: Service label with the shard's name. Without this label, the shard has the Service's name.
 - path: shards.kubernetes[].state_label
+  rare: true
   default: "`apps.jit.si/shard-state`"
   values: label key
   about: Service label with the shard's [state](configuration/shards.md#kubernetes-discovery).
@@ -169,10 +174,12 @@
   haproxy: "`agent-port`"
   about: Port for the agent check.
 - path: shards.kubernetes[].release_label
+  rare: true
   default: "`apps.jit.si/release`"
   values: label key
   about: Service label with the shard's release.
 - path: shards.kubernetes[].region_label
+  rare: true
   default: "`apps.jit.si/region`"
   values: label key
   about: Service label with the shard's region.
@@ -204,6 +211,7 @@
   haproxy: "`sni`"
   about: Server name to send. It does not affect verification.
 - path: shards.tls.alpn
+  rare: true
   shape: list
   values: protocols
   haproxy: "`alpn`"
@@ -273,6 +281,7 @@
   values: file
   about: "[Keys](shard-module.md#keys) that the proxy shares with the shards. A change to the file needs no reload."
 - path: shard_module.memory
+  rare: true
   default: "`32MiB`"
   values: size
   about: Maximum memory for the records of meetings.
@@ -492,6 +501,7 @@
   values: file, `off`
   about: The snapshot, which takes 41 bytes for each pin. Each replica needs its own file.
 - path: snapshot.interval
+  rare: true
   default: "`30s`"
   values: duration
   about: Interval between snapshots. The proxy also writes one when it exits.
@@ -565,6 +575,7 @@
   haproxy: "`http-check expect`"
   about: Statuses that count as a success, such as `[200, 204]`.
 - path: probes.http.optional
+  rare: true
   default: "`true` for the default path `/http-bind`"
   values: boolean
   about: >-
@@ -660,6 +671,7 @@
     If `false`, rooms with the same name [share a shard](configuration/rooms.md#rooms-without-a-tenant) regardless of
     their tenant.
 - path: rooms.fail_over_to_drained
+  rare: true
   default: "`true`"
   values: boolean
   about: Makes drained shards the [last resort](configuration/rooms.md#the-last-resort) for the rooms of failed shards.
@@ -707,6 +719,7 @@
   about: >-
     Time without traffic after which a WebSocket is closed with code 1001. A half-closed connection gets at most 30 s.
 - path: tunnels.buffer_max_bytes
+  rare: true
   default: "`64KiB`"
   values: "`4KiB` to `64KiB`"
   haproxy: "`tune.bufsize`"
@@ -733,6 +746,7 @@
     The shards' `hosts.muc` values, without a tenant. With a list, clients of any version are asked to rejoin. `auto`
     needs the `jitsi` section, reads the values from the shards, and checks that their web application can rejoin.
 - path: tunnels.rejoin.mobile_apps
+  rare: true
   default: "`false`"
   values: boolean
   about: >-
@@ -820,6 +834,7 @@
     Memory from which the [budgets](configuration/front.md#budgets) are derived. `auto` is the machine's memory or a
     lower cgroup limit. Set a size if other programs share that memory.
 - path: front.budget_timeout
+  rare: true
   default: "`30s`"
   values: duration
   haproxy: "`timeout queue`"
@@ -842,11 +857,13 @@
     Maximum idle time between requests. It should exceed your load balancer's idle timeout: 60 s for ingress-nginx and
     AWS, 90 s for Traefik, and 600 s for Google Cloud.
 - path: front.http2_keepalive
+  rare: true
   default: "`10s`"
   values: duration
   haproxy: "`timeout http-keep-alive`"
   about: Maximum idle time of an HTTP/2 connection. It can safely be below your load balancer's idle timeout.
 - path: front.keepalive_requests
+  rare: true
   default: "`off`"
   values: number, `off`
   about: Maximum number of requests on one connection.
@@ -858,6 +875,7 @@
     Maximum pause in a request body. It also limits the body's total time, which `body_rate` extends. Waits for the
     shard do not count.
 - path: front.body_rate
+  rare: true
   default: "`500`"
   values: number
   about: Minimum rate of a request body, in bytes per second. Each such amount adds one second to the time limit.
@@ -948,6 +966,7 @@
   haproxy: "`sni`"
   about: Server name to send.
 - path: routes[].tls.alpn
+  rare: true
   shape: list
   values: protocols
   haproxy: "`alpn`"
@@ -1030,6 +1049,7 @@
   haproxy: "`timeout connect`"
   about: Timeout for a TCP connection to a shard.
 - path: upstream.connect_attempts
+  rare: true
   default: "`3`"
   values: number
   haproxy: "`retries`"
@@ -1042,6 +1062,7 @@
     Time for a shard to send or accept more data, after which the client receives 504. It should exceed the 60 s for
     which Prosody holds a BOSH request.
 - path: upstream.pool_size
+  rare: true
   default: "`256`"
   values: number
   haproxy: "`pool-max-conn`"
@@ -1055,6 +1076,7 @@
   about: >-
     Idle timeout of pooled connections. Keep it below the keep-alive timeout of the shards' nginx, which is 60 to 75 s.
 - path: upstream.fast_path
+  rare: true
   default: "`true`"
   values: boolean
   about: Forwards simple requests on a faster code path. Set `false` to test whether that path causes a problem.
@@ -1121,6 +1143,7 @@
   values: label selector
   about: Selects the pods.
 - path: media.bridges.kubernetes[].name_label
+  rare: true
   default: "`apps.jit.si/media`"
   values: label key
   about: Pod label with the bridge's name.
@@ -1146,10 +1169,12 @@
   values: duration
   about: Minimum time for which a bridge stays usable after it disappears from DNS.
 - path: media.bridges.dns[].min_refresh
+  rare: true
   default: "`1s`"
   values: duration
   about: Minimum interval between lookups, regardless of the TTL.
 - path: media.bridges.dns[].max_refresh
+  rare: true
   default: "`30s`, or a longer `min_refresh`"
   values: duration
   about: Maximum interval between lookups, regardless of the TTL.
@@ -1189,6 +1214,7 @@
   values: up to 30000
   about: Maximum number of flows, each of which needs a file descriptor.
 - path: media.source_asking
+  rare: true
   default: "`256`"
   values: number
   about: Maximum number of flows from one source whose client has not yet responded to the bridge.
@@ -1272,10 +1298,12 @@
     Networks from which HAProxy may connect. The peers protocol has no authentication, so any host in them can change
     where rooms are placed.
 - path: haproxy.teach
+  rare: true
   default: "`true`"
   values: boolean
   about: Sends HAProxy the rooms that Roompin places. If `false`, the two proxies must not serve clients at once.
 - path: haproxy.max_rooms
+  rare: true
   default: "`250000`"
   values: number
   haproxy: "`size`"
@@ -1362,5 +1390,6 @@
   about: The [access log](access-log.md). `requests` omits `/about/health`, `/_health` and readiness routes.
 
 - path: unconverted_access_rules
+  rare: true
   values: any
   about: "Written by `import`, so that the file is invalid until you have [decided on its access rules](import.md#access-rules)."

@@ -31,7 +31,7 @@ fn text<'a>(field: &'a Value, key: &str) -> &'a str {
 
 #[test]
 fn reference_page_is_current() {
-    let fields = fields();
+    let (rare, fields): (Vec<_>, Vec<_>) = fields().into_iter().partition(|field| field["rare"] == true);
     let section_of = |field: &Value| match text(field, "path").split(['.', '[']).next().unwrap() {
         "listen" | "threads" => "Top-level fields".to_owned(),
         section => section.to_owned(),
@@ -41,11 +41,15 @@ fn reference_page_is_current() {
         [vec![format!("`{}`", text(field, "path"))], cells.to_vec()].concat()
     };
 
+    let table =
+        |rows: &[Value]| page::table(&["Field", "Meaning", "Values", "Default", "HAProxy"], rows.iter().map(row));
+
     let mut body = String::new();
     for section in fields.chunk_by(|one, next| section_of(one) == section_of(next)) {
-        let table = page::table(&["Field", "Meaning", "Values", "Default", "HAProxy"], section.iter().map(row));
-        body += &format!("## {}\n\n{table}", section_of(&section[0]));
+        body += &format!("## {}\n\n{}", section_of(&section[0]), table(section));
     }
+    body += "## Rarely needed\n\nThese fields tune internals, or turn off a protection. Their defaults suit almost every site.\n\n";
+    body += &table(&rare);
     page::check("fields.md", HEAD, &body);
 }
 
