@@ -15213,8 +15213,8 @@ spec:
             fieldRef:
               fieldPath: spec.serviceAccountName
         - name: ROOMPIN_PROXY_IMAGE
-          value: ghcr.io/roompin/roompin:0.4.0
-        image: ghcr.io/roompin/roompin:0.4.0
+          value: ghcr.io/roompin/roompin:0.5.0
+        image: ghcr.io/roompin/roompin:0.5.0
         livenessProbe:
           failureThreshold: 9
           httpGet:

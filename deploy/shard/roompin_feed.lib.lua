@@ -19,7 +19,7 @@ local tasks = module:require "roompin_tasks";
 
 local PROTOCOL = "1";
 -- The release of Roompin that this module belongs to.
-local VERSION = "0.4.0";
+local VERSION = "0.5.0";
 -- Seconds for which a poll waits for news.
 local POLL_TIMEOUT = 5;
 -- Seconds after its last poll at which a replica's clients may have lost their connections.

@@ -13,4 +13,4 @@ labels:
 configurations: [images.yaml]
 images:
   - name: ghcr.io/roompin/roompin
-    newTag: 0.4.0
+    newTag: 0.5.0
