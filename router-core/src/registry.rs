@@ -13,6 +13,7 @@ mod newcomers;
 mod overrides;
 mod probe;
 mod recovery;
+mod sources;
 #[cfg(test)]
 mod tests;
 mod unlisted;
@@ -21,17 +22,17 @@ mod votes;
 use std::{
     collections::{BTreeMap, BTreeSet},
     sync::Arc,
-    time::Duration,
 };
 
 use self::{
     entry::{LastResort, ShardRecord},
     names::Names,
     overrides::{Change, Overrides},
+    sources::Sources,
 };
 use crate::{
     replica::ReplicaId,
-    shard::{ShardId, ShardName, ShardSpec},
+    shard::{ShardId, ShardName},
     shard_set::{Fitness, Shard, ShardSet},
     time::Timestamp,
 };
@@ -42,6 +43,7 @@ pub use self::{
     input::{ByKind, Diagnosis, ProbeFailure, ProbeKind, RegistrySettings, ShardEvent, ShardInput, Sign},
     names::MAX_SHARD_NAMES,
     overrides::ShardOverride,
+    sources::{Binding, Bindings, NameConflict, PREVIOUS_PROCESS},
 };
 pub use crate::shard_set::Votes;
 
@@ -60,11 +62,7 @@ pub struct Registry {
     replicas: u32,
     /// This replica's identifier, which is recorded in the overrides that it creates.
     replica: ReplicaId,
-    /// Shards that were rejected from each source's last list, because of a name conflict or the limit on shards. They
-    /// are kept for a retry, because the cause may go away without the source sending a new list.
-    refused: BTreeMap<Arc<str>, BTreeMap<ShardName, ShardSpec>>,
-    /// Each source's last list, unless it was empty. It is used to skip a list that a source merely repeats.
-    lists: BTreeMap<Arc<str>, Vec<ShardSpec>>,
+    sources: Sources,
     /// Time at which `view` must be rebuilt because a deadline passes, even if no input changes anything.
     next_refresh: Timestamp,
     /// The verdict of the meeting check that is assumed for a newly discovered shard until it has been checked.
@@ -91,8 +89,7 @@ impl Registry {
             votes: BTreeMap::new(),
             replicas: 1,
             replica: ReplicaId(0),
-            refused: BTreeMap::new(),
-            lists: BTreeMap::new(),
+            sources: Sources::default(),
             next_refresh: Timestamp(0),
             initial_fitness: Fitness::Fit,
             has_last_resort: false,
@@ -182,103 +179,6 @@ impl Registry {
         Some(id)
     }
 
-    /// Returns whether applying this list would change nothing, because the source's last list was the same.
-    fn is_repeated(&self, source: &str, shards: &[ShardSpec]) -> bool {
-        self.lists.get(source).map_or(&[][..], Vec::as_slice) == shards && !self.refused.contains_key(source)
-    }
-
-    fn apply_discovery(
-        &mut self,
-        source: &Arc<str>,
-        shards: Vec<ShardSpec>,
-        hold_down: Duration,
-        now: Timestamp,
-        events: &mut Vec<ShardEvent>,
-    ) {
-        if shards.is_empty() {
-            self.lists.remove(source);
-        } else {
-            self.lists.insert(Arc::clone(source), shards.clone());
-        }
-
-        let before = self.refused.remove(source).unwrap_or_default();
-        let mut refused = BTreeMap::new();
-        let mut listed = BTreeSet::new();
-        for spec in shards {
-            let name = spec.name.clone();
-            if spec.addresses.is_empty() {
-                continue;
-            }
-
-            let why = if listed.contains(&name) {
-                format!("{source} lists it twice")
-            } else {
-                listed.insert(name.clone());
-                match self.register_shard(source, spec.clone(), now) {
-                    Ok(()) => continue,
-                    Err(why) => why,
-                }
-            };
-
-            let is_reported = before.contains_key(&name) || refused.contains_key(&name);
-            if !is_reported {
-                events.push(ShardEvent::Refused { shard: name.clone(), why });
-            }
-            refused.entry(name).or_insert(spec);
-        }
-
-        if !refused.is_empty() {
-            self.refused.insert(Arc::clone(source), refused);
-        }
-
-        let missing = self.entries.values_mut();
-        for entry in missing.filter(|e| e.is_from(source) && !listed.contains(e.name())) {
-            entry.mark_unlisted(hold_down, now);
-
-            let successor =
-                self.refused.iter_mut().find_map(|(other, refused)| Some((other, refused.remove(entry.name())?)));
-            if let Some((other, spec)) = successor {
-                // This cannot fail, because the previous source no longer lists the shard.
-                let _ = entry.mark_listed(other, spec, now);
-            }
-        }
-    }
-
-    fn register_shard(&mut self, source: &Arc<str>, spec: ShardSpec, now: Timestamp) -> Result<(), String> {
-        if let Some(entry) = self.entries.get_mut(&spec.name) {
-            return entry.mark_listed(source, spec, now);
-        }
-
-        let id = self.names.acquire(&spec.name).ok_or_else(|| {
-            format!("the limit of {MAX_SHARD_NAMES} shards is reached, counting removed ones with pins")
-        })?;
-
-        let name = spec.name.clone();
-        let mut entry = ShardRecord::placeholder(id, name.clone(), Timestamp(0), self.settings);
-        entry.mark_listed(source, spec, now)?;
-
-        self.removed.remove(&name);
-        self.entries.insert(name, entry);
-        Ok(())
-    }
-
-    /// Adds shards that were refused for lack of an identifier, once an identifier is free. This cannot wait for
-    /// discovery, because the source may never send another list.
-    fn retry_refused(&mut self, now: Timestamp) {
-        let mut refused = std::mem::take(&mut self.refused);
-        let mut full = false;
-        for (source, specs) in &mut refused {
-            specs.retain(|name, spec| {
-                if full || self.entries.contains_key(name) {
-                    return true;
-                }
-                full = self.register_shard(source, spec.clone(), now).is_err();
-                full
-            });
-        }
-        self.refused = refused;
-    }
-
     fn apply_override(&mut self, shard: ShardName, change: Change, now: Timestamp, events: &mut Vec<ShardEvent>) {
         let known = self.names.id(&shard).is_some() || self.orders.get(&shard).is_some();
         if known {
@@ -324,7 +224,7 @@ impl Registry {
     /// Updates derived state after an input, and publishes the new view.
     fn refresh(&mut self, now: Timestamp, events: &mut Vec<ShardEvent>) {
         self.remove_expired(now);
-        self.retry_refused(now);
+        self.retry_refused(now, events);
         self.entries.values_mut().for_each(|entry| entry.track_silence(now));
         self.update_alternatives();
 

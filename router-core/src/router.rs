@@ -17,6 +17,7 @@
 //!    a pin may still change it while no other request has used it.)
 //! 5. Memory is bounded: a full table rejects new rooms, and never evicts a room that is in use.
 
+mod bindings;
 mod calls;
 mod carried;
 mod choose;

@@ -223,6 +223,7 @@ fn describe(event: &ShardEvent) -> (Severity, &ShardName, String) {
             (severity, shard, format!("{shard} changed from {} to {}: {why}", from.as_str(), to.as_str()))
         }
         ShardEvent::Readdressed(shard) => (Severity::Info, shard, format!("{shard} changed its addresses")),
+        ShardEvent::Replaced(shard) => (Severity::Warn, shard, format!("{shard} now means another source's shard")),
         ShardEvent::Reweighted { shard, from, to } => {
             let [to, from] = [to, from].map(|hundredths| f64::from(*hundredths) / 100.0);
             (Severity::Info, shard, format!("{shard} changed weight from {from} to {to}"))

@@ -6,6 +6,7 @@
 //! so it prevents the start instead of being discarded.
 
 pub mod addresses;
+pub mod bindings;
 pub mod completeness;
 mod file;
 mod format;
@@ -233,6 +234,7 @@ impl SnapshotWriter {
             Ok(pins) => {
                 staged.commit()?;
                 addresses::save(&self.path, &self.router.shards())?;
+                bindings::save(&self.path, self.router.bindings())?;
                 Ok(Written { pins, bytes })
             }
             Err(error) => {

@@ -17,7 +17,7 @@ use proxy_media::MediaRouter;
 use proxy_routing::{
     replicas::{ClusterHandle, mesh::Keys},
     shards::{
-        discovery::{DiscoveryHandle, source_names},
+        discovery::{DiscoveryHandle, lookup_names, source_names},
         probe::ProberHandle,
         updates::{ShardUpdates, registry_settings},
     },
@@ -233,6 +233,7 @@ impl Reloader {
         self.updates.publish(&self.shared.routing.router.set_registry(registry_settings(&new.probes)));
         self.updates.publish(&self.shared.routing.router.set_last_resort(extensions.fail_over_to_drained));
 
+        self.shared.routing.router.set_lookups(lookup_names(&new.shards));
         self.discovery.replace(&new.shards).await;
         let [before, after] = [&self.config, &new].map(|config| source_names(&config.shards).collect::<BTreeSet<_>>());
         for removed in before.difference(&after) {

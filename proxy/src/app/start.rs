@@ -98,6 +98,9 @@ impl Components {
     ) -> anyhow::Result<Self> {
         let Bound { mut takeover, admin, front, tls, acme, mut mesh, haproxy, media, socket } = bound;
         let Base { clock, metrics, events, router, .. } = base;
+        let snapshot = config.snapshot.as_ref().map(|snapshot| snapshot.path.as_path());
+        router.restore_bindings(takeover.bindings(snapshot, clock.now()));
+
         let readiness = initial_readiness(config);
         let tunnels = Arc::new(Tunnels::default());
         let updates = ShardUpdates::new(Arc::clone(router), Arc::clone(metrics), events.clone(), Arc::clone(&tunnels));

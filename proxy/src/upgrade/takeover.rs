@@ -6,13 +6,17 @@ use anyhow::Context;
 use proxy_base::{carry::Owner, clock::Clock};
 use proxy_config::{Probes, Upgrade};
 use proxy_http::ProxyState;
-use proxy_routing::{routing::Routing, snapshot::addresses};
+use proxy_routing::{
+    routing::Routing,
+    snapshot::{addresses, bindings},
+};
 use proxy_status::admin::AdminState;
 use router_core::{
-    registry::ShardInput,
+    registry::{Binding, Bindings, PREVIOUS_PROCESS, ShardInput},
     router::Router,
     shard::{ShardSpec, ShardState},
     shard_set::{Shard, ShardSet},
+    time::Timestamp,
 };
 use tokio::net::TcpListener;
 
@@ -107,6 +111,21 @@ impl Takeover {
         Ok(())
     }
 
+    /// Returns the bindings of the previous process. The stored ones may be older than the addresses that it has used.
+    pub(crate) fn bindings(&self, snapshot: Option<&Path>, now: Timestamp) -> Bindings {
+        let mut stored = snapshot.map(bindings::load).unwrap_or_default();
+        let in_use = self.predecessor.iter().flat_map(|predecessor| predecessor.in_use.clone());
+
+        for (name, addresses) in snapshot.map(addresses::load).into_iter().flatten().chain(in_use) {
+            if let Some(&address) = addresses.first()
+                && !stored.get(&name).is_some_and(|binding| addresses.contains(&binding.address))
+            {
+                stored.insert(name, Binding { since: now, source: None, address });
+            }
+        }
+        stored
+    }
+
     /// Returns the registry inputs that add the shards which may carry calls but which this process has not discovered.
     /// The first input lists them and the second withdraws them, so that they are kept only for the hold-down and then
     /// for as long as their calls last.
@@ -123,7 +142,7 @@ impl Takeover {
         });
 
         [shards.collect(), Vec::new()].map(|shards| ShardInput::Discovered {
-            source: "the previous process".into(),
+            source: PREVIOUS_PROCESS.into(),
             shards,
             hold_down: INHERITED_SHARD_TTL,
         })

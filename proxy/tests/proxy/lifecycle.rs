@@ -12,5 +12,6 @@ mod lost_shard;
 mod metrics;
 mod operator;
 mod reload;
+mod shard_names;
 mod shutdown;
 mod snapshot;

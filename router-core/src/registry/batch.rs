@@ -50,7 +50,7 @@ impl Batch<'_> {
             ShardInput::Agent { shard, reply } => {
                 return self.update_shard(&shard, |entry, _| entry.record_agent_reply(reply));
             }
-            ShardInput::Discovered { source, shards, .. } if registry.is_repeated(&source, &shards) => return,
+            ShardInput::Discovered { source, shards, .. } if registry.sources.is_repeated(&source, &shards) => return,
             ShardInput::Discovered { source, shards, hold_down } => {
                 registry.apply_discovery(&source, shards, hold_down, now, events);
             }
@@ -62,7 +62,7 @@ impl Batch<'_> {
                 registry.replicas = replicas;
                 registry.apply_votes(votes, now);
             }
-            ShardInput::Tick if registry.refused.is_empty() => return,
+            ShardInput::Tick if !registry.sources.has_refused() => return,
             // Refresh in order to retry the refused shards. One of them may be waiting for a free identifier, and an
             // identifier becomes free without any input when the last pin that refers to it expires.
             ShardInput::Tick => {}

@@ -22,12 +22,12 @@ impl Registry {
             // The other replicas send their votes as soon as the next process has joined them.
             votes: _,
             replicas: _,
+            // The next process needs the bindings before its discovery starts, so it restores them with the pins.
+            sources: _,
             // The next process has its own configuration, discovery and identity.
             settings: _,
             names: _,
             replica: _,
-            refused: _,
-            lists: _,
             initial_fitness: _,
             has_last_resort: _,
             barred: _,

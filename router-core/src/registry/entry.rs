@@ -128,6 +128,10 @@ impl ShardRecord {
         !self.addresses.is_empty()
     }
 
+    pub(super) fn addresses(&self) -> &[SocketAddr] {
+        &self.addresses
+    }
+
     pub(super) fn id(&self) -> ShardId {
         self.id
     }
@@ -138,13 +142,8 @@ impl ShardRecord {
         removal.chain(self.visibility.deadline()).chain(self.condition_deadlines())
     }
 
-    /// Records that a source lists the shard. Fails if another source currently lists the same name, in which case the
-    /// first source keeps it. A source can take over a name that another has stopped listing.
-    pub(super) fn mark_listed(&mut self, source: &Arc<str>, spec: ShardSpec, now: Timestamp) -> Result<(), String> {
-        if self.absence.is_none() && !self.is_from(source) {
-            return Err(format!("both {source} and {} list it", self.source));
-        }
-
+    /// Records that the source which holds the name lists the shard.
+    pub(super) fn mark_listed(&mut self, source: &Arc<str>, spec: ShardSpec, now: Timestamp) {
         if self.addresses.is_empty() {
             self.visibility = Visibility::PendingSince(now);
         }
@@ -165,7 +164,6 @@ impl ShardRecord {
             self.probes[ProbeKind::Agent as usize] = self.settings.counts[ProbeKind::Agent as usize].map(Probe::new);
         }
         self.agent_port = spec.agent_port;
-        Ok(())
     }
 
     /// Starts the grace period when the shard begins to fail, and resets it when the shard recovers.

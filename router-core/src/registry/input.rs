@@ -158,6 +158,8 @@ pub enum ShardEvent {
     },
     /// A shard's addresses changed. Its pins are kept.
     Readdressed(ShardName),
+    /// A shard's name belongs to another server than this replica has assumed, so its tunnels lead to the wrong one.
+    Replaced(ShardName),
     /// A shard's effective weight changed.
     Reweighted {
         /// The shard.

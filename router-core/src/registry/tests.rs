@@ -3,12 +3,16 @@ mod model;
 mod newcomers;
 mod pages;
 mod slow;
+mod sources;
 
 use std::time::Duration;
 
 use super::*;
 use crate::agent_check;
-use crate::shard::ShardState::{self, Down, Draining, Ready};
+use crate::shard::{
+    ShardSpec,
+    ShardState::{self, Down, Draining, Ready},
+};
 
 pub(super) fn name(name: &str) -> ShardName {
     ShardName::new(name).unwrap()
@@ -151,8 +155,8 @@ fn source_cannot_change_shards_of_another_source() {
     assert_eq!(fixture.shard("a").addresses[0].port(), 80);
     assert_eq!(fixture.shard("b").addresses[0].port(), 99);
     assert_eq!(fixture.list("static", &[spec("a", 99), spec("b", 99), spec("b", 98)]), [], "reported once");
-    // One source's list does not affect another source's shards. When one source drops a shard, the other takes it over
-    // immediately, because that source may never send another list.
+    // One source's list does not affect another source's shards. When a source that is no longer configured drops a
+    // shard, the other takes it over immediately, because that source may never send another list.
     assert_eq!(fixture.list("dns", &[]), [ShardEvent::Readdressed(name("a"))]);
     assert!(fixture.shard("b").present && fixture.shard("a").present);
     assert_eq!(fixture.list("static", &[spec("a", 99), spec("b", 99)]), []);

@@ -1,5 +1,5 @@
-//! Status reports that replicas exchange to detect differing configurations and clocks, and to show each other's
-//! evacuations.
+//! Status reports that replicas exchange to detect differing configurations and clocks, to agree on the source of each
+//! shard, and to show each other's evacuations.
 
 use std::{
     collections::{BTreeMap, HashMap},
@@ -11,6 +11,7 @@ use bytes::Bytes;
 use parking_lot::Mutex;
 use router_core::{
     cluster::{Lane, ReplicaId},
+    registry::{Binding, Bindings},
     shard::ShardName,
     shard_set::{Shard, ShardSet},
     time::Timestamp,
@@ -87,6 +88,9 @@ struct Report {
     /// The shards that the sender is evacuating.
     #[serde(default)]
     evacuating: Vec<ShardName>,
+    /// The sources of the sender's shards. Like `setup`, they are included only if the receiver may not know them.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    bindings: Option<Bindings>,
 }
 
 /// The latest report of another replica.
@@ -98,6 +102,18 @@ pub struct PeerReport {
     pub clock_offset: Duration,
     pub setup: Option<Setup>,
     evacuating: Vec<ShardName>,
+    bindings: Option<Bindings>,
+}
+
+impl PeerReport {
+    /// Returns the replica's bindings. If it reports none, the addresses of its shards show which sources it uses.
+    fn bindings(&self) -> Bindings {
+        self.bindings.clone().unwrap_or_else(|| {
+            let shards = self.setup.iter().flat_map(|setup| &setup.shards).flatten();
+            let binding = |address| Binding { since: Timestamp(0), source: None, address };
+            shards.filter_map(|(name, it)| Some((ShardName::new(name).ok()?, binding(it.address)))).collect()
+        })
+    }
 }
 
 /// The reports of all replicas.
@@ -107,8 +123,11 @@ pub struct Reports(Mutex<State>);
 #[derive(Debug, Default)]
 struct State {
     own: Option<Setup>,
-    /// The replicas to which the current value of `own` has been sent.
+    bindings: Bindings,
+    /// The replicas to which the current values of `own` and `bindings` have been sent.
     informed: Vec<ReplicaId>,
+    /// Whether the other replicas' bindings may have changed since they were last taken.
+    has_new_bindings: bool,
     /// The shards that this replica is evacuating.
     evacuating: Vec<ShardName>,
     peers: HashMap<ReplicaId, PeerReport>,
@@ -137,19 +156,39 @@ impl Reports {
     }
 
     /// Sends this replica's report to all others.
-    pub(super) fn send(&self, mesh: &MeshHandle, now: Timestamp, condition: Condition) {
+    pub(super) fn send(&self, mesh: &MeshHandle, now: Timestamp, condition: Condition, bindings: Bindings) {
         let mut state = self.0.lock();
-
-        for peer in mesh.links().iter().filter(|link| link.version >= VERSION).map(|link| link.node.id) {
-            let setup = state.own.as_ref().filter(|_| !state.informed.contains(&peer)).cloned();
-            state.informed.extend(setup.is_some().then_some(peer));
-
-            let report = Report { time_ms: now.0, condition, setup, evacuating: state.evacuating.clone() };
-            let Ok(json) = serde_json::to_vec(&report) else {
-                continue;
-            };
-            let _ = mesh.send(peer, Lane::Urgent, Bytes::from([&[FRAME_TYPE], &json[..]].concat()));
+        let bindings: Bindings = bindings.into_iter().take(MAX_LISTED_SHARDS).collect();
+        if state.bindings != bindings {
+            state.bindings = bindings;
+            state.informed.clear();
         }
+
+        let evacuating = state.evacuating.clone();
+        for peer in mesh.links().iter().filter(|link| link.version >= VERSION).map(|link| link.node.id) {
+            let send = |setup, bindings| {
+                let report = Report { time_ms: now.0, condition, setup, evacuating: evacuating.clone(), bindings };
+                if let Ok(json) = serde_json::to_vec(&report) {
+                    let _ = mesh.send(peer, Lane::Urgent, Bytes::from([&[FRAME_TYPE], &json[..]].concat()));
+                }
+            };
+
+            if state.informed.contains(&peer) {
+                send(None, None);
+            } else {
+                // Both together might not fit into a frame.
+                send(None, Some(state.bindings.clone()));
+                send(state.own.clone(), None);
+                state.informed.push(peer);
+            }
+        }
+    }
+
+    /// Returns the bindings of all other replicas, if they may have changed since the last call.
+    pub(super) fn take_bindings(&self) -> Option<Vec<(ShardName, Binding)>> {
+        let mut state = self.0.lock();
+        let has_changed = std::mem::take(&mut state.has_new_bindings);
+        has_changed.then(|| state.peers.values().flat_map(PeerReport::bindings).collect())
     }
 
     /// Processes a mesh event. Returns true if it was a status report, which the caller need not handle further.
@@ -162,7 +201,11 @@ impl Reports {
                 return true;
             }
             MeshEvent::Up(_) | MeshEvent::Overflowed(_) => self.0.lock().informed.clear(),
-            MeshEvent::Down(replica) => drop(self.0.lock().peers.remove(replica)),
+            MeshEvent::Down(replica) => {
+                let mut state = self.0.lock();
+                state.peers.remove(replica);
+                state.has_new_bindings = true;
+            }
             _ => {}
         }
 
@@ -170,12 +213,18 @@ impl Reports {
     }
 
     fn store(&self, from: ReplicaId, report: Report, now: Timestamp) {
-        let Report { time_ms, condition, setup, evacuating } = report;
+        let Report { time_ms, condition, setup, evacuating, bindings } = report;
         let mut state = self.0.lock();
 
-        let setup = setup.or_else(|| state.peers.remove(&from)?.setup);
+        state.has_new_bindings |= setup.is_some() || bindings.is_some();
+
+        let (known_setup, known_bindings) =
+            state.peers.remove(&from).map(|it| (it.setup, it.bindings)).unwrap_or_default();
+        let setup = setup.or(known_setup);
+        let bindings = bindings.or(known_bindings);
         let clock_offset = Duration::from_millis(time_ms.abs_diff(now.0));
-        state.peers.insert(from, PeerReport { received: Instant::now(), condition, clock_offset, setup, evacuating });
+        let report = PeerReport { received: Instant::now(), condition, clock_offset, setup, evacuating, bindings };
+        state.peers.insert(from, report);
     }
 
     /// Returns whether another replica is ready and reaches a shard.

@@ -202,7 +202,12 @@ impl Task {
         {
             return;
         }
-        if self.reports.handle(&event, self.parts.clock.now()) {
+
+        let is_report = self.reports.handle(&event, self.parts.clock.now());
+        if let Some(bindings) = self.reports.take_bindings() {
+            self.parts.updates.publish(&self.parts.router.set_peer_bindings(bindings, self.parts.clock.now()));
+        }
+        if is_report {
             self.check_clock();
             return;
         }

@@ -295,6 +295,11 @@ pub fn source_names(config: &Shards) -> impl Iterator<Item = Arc<str>> {
     sources(config).into_iter().map(|(name, _)| name)
 }
 
+/// Returns the names of the sources that look their shards up, which are all but the list of static addresses.
+pub fn lookup_names(config: &Shards) -> BTreeSet<Arc<str>> {
+    source_names(config).filter(|name| &**name != FIXED_SOURCE).collect()
+}
+
 /// Configuration of one source.
 #[derive(Clone, Debug, PartialEq)]
 enum Source {

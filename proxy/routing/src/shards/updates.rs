@@ -184,6 +184,12 @@ impl ShardUpdates {
     fn notify_tunnels(&self, events: &[ShardEvent], before: &ShardSet, shards: &ShardSet) {
         let mut affected = Vec::new();
         for event in events {
+            if let ShardEvent::Replaced(shard) = event
+                && let Some(shard) = shards.by_name(shard.as_str())
+            {
+                self.tunnels.close_shard(shard.id);
+            }
+
             let ShardEvent::Changed { shard, from, to, .. } = event else { continue };
             let Some(shard) = shards.by_name(shard.as_str()) else { continue };
             match (from, to) {
@@ -260,6 +266,7 @@ fn log_event(event: &ShardEvent) {
         ShardEvent::Refused { shard, why } => common::warn!(%shard, why, "shard update rejected"),
         ShardEvent::Added(shard) => common::info!(%shard, "shard added"),
         ShardEvent::Readdressed(shard) => common::info!(%shard, "shard changed its addresses"),
+        ShardEvent::Replaced(shard) => common::warn!(%shard, "shard replaced by the one that other replicas use"),
         ShardEvent::Reweighted { shard, from, to } => {
             let [from, to] = [from, to].map(|hundredths| f64::from(*hundredths) / 100.0);
             common::info!(%shard, from, to, "shard changed weight");

@@ -128,6 +128,7 @@ impl Monitor {
             certificates: (state.certificates)(),
             relays: metrics.relays.statuses(),
             discovery: metrics.discovery_problems.lock().clone(),
+            name_conflicts: state.routing.router.name_conflicts(),
             refusals: FrontRefusal::ALL
                 .iter()
                 .map(|&it| (it, recent(it.as_str(), metrics.refusals.get(it).get())))

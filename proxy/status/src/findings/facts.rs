@@ -24,7 +24,7 @@ use proxy_routing::{
     },
     shards::discovery::source_names,
 };
-use router_core::{shard::ShardState, shard_set::Shard};
+use router_core::{registry::NameConflict, shard::ShardState, shard_set::Shard};
 use serde::Serialize;
 
 use super::incidents::{Condition, DETECTION_DELAY, Losses};
@@ -127,6 +127,7 @@ pub(crate) struct ProcessFacts {
     pub(crate) relays: Vec<RelayStatus>,
     /// The latest error of each failing discovery source.
     pub(crate) discovery: BTreeMap<Arc<str>, String>,
+    pub(crate) name_conflicts: Vec<NameConflict>,
     pub(crate) refusals: Vec<(FrontRefusal, u64)>,
     pub(crate) redirect_loops: u64,
     pub(crate) redirected_peer: Option<IpAddr>,

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use proxy_base::metrics::{FrontRefusal, Label};
+use router_core::registry::NameConflict;
 
 use super::{
     CertificateRow, Facts, Finding, ProcessFacts,
@@ -75,6 +76,12 @@ pub(super) fn check(facts: &Facts<'_>, found: &mut Vec<Finding>) {
                 .about(source)
                 .after(DISCOVERY_DELAY),
         );
+    }
+
+    for NameConflict { shard, used, ignored } in &process.name_conflicts {
+        let cause = format!("the shard {shard} of {ignored} gets no rooms, because {used} has a shard of that name");
+        let cure = "Rename the unused shard: its SRV target, its Service or shard label, or its entry under shards.";
+        found.push(Warning.finding("discovery", cause, cure).about(ignored));
     }
 
     for (relay, error) in process.relays.iter().filter_map(|relay| Some((relay, relay.error.as_ref()?))) {

@@ -1,7 +1,7 @@
 //! Decides for how long a shard that discovery does not list is kept. Its absence from a list may be a fault of
 //! discovery, whereas an open tunnel proves that the shard exists.
 
-use std::time::Duration;
+use std::{sync::Arc, time::Duration};
 
 use super::ShardRecord;
 use crate::{registry::Votes, time::Timestamp};
@@ -72,6 +72,20 @@ impl ShardRecord {
         let before = absence.until;
         absence.until = before.max(until.min(absence.max_until));
         absence.until != before
+    }
+
+    /// Returns whether the name is still taken: the shard is listed, is expected to return, or carries calls.
+    pub(in crate::registry) fn keeps_name(&self, now: Timestamp) -> bool {
+        self.absence
+            .as_ref()
+            .is_none_or(|absence| !absence.is_deliberate && now < absence.until.max(absence.in_use_until))
+    }
+
+    /// Turns the record into a placeholder, because its name belongs to another server.
+    pub(in crate::registry) fn forget_server(&mut self, now: Timestamp) {
+        self.source = Arc::from("");
+        self.addresses = Arc::from([]);
+        self.absence = Some(Absence::new(now + UNUSED_TTL, false));
     }
 
     pub(in crate::registry) fn is_listed(&self) -> bool {

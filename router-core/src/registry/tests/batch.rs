@@ -84,7 +84,7 @@ proptest! {
             batched.handle(first.clone(), now);
             batched.handle_all(results.clone(), now);
             for input in [first].into_iter().chain(results) {
-                eager.lists.values_mut().for_each(|list| list.push(spec("never-repeated", 80)));
+                eager.sources.lists.values_mut().for_each(|list| list.push(spec("never-repeated", 80)));
                 eager.next_refresh = Timestamp(0);
                 eager.handle(input, now);
             }

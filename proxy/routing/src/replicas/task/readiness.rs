@@ -20,7 +20,7 @@ impl Task {
         let has_complete_pins = self.parts.router.is_complete();
 
         let condition = Condition { has_joined, can_serve, is_isolated, has_complete_pins };
-        self.reports.send(&self.mesh, self.parts.clock.now(), condition);
+        self.reports.send(&self.mesh, self.parts.clock.now(), condition, self.parts.router.bindings());
     }
 
     /// Keeps a joining replica unready, and logs why, while a peer rejects it or its clock is wrong. A replica that is
