@@ -15,6 +15,7 @@ struct Reasons {
     refused: Option<String>,
     media: Option<String>,
     isolated: bool,
+    needs_shard: bool,
     draining: bool,
     /// It does not affect readiness, because a load balancer would have no better choice.
     has_critical_problem: bool,
@@ -36,6 +37,17 @@ impl Readiness {
     /// Stops waiting for all sources, whether or not they have responded.
     pub fn stop_waiting(&self) {
         self.with(|reasons| reasons.waiting_for.clear());
+    }
+
+    /// Sets whether this process has yet to find its first shard. No timeout ends this condition.
+    pub fn set_needs_shard(&self, needs_shard: bool) {
+        self.with(|reasons| reasons.needs_shard = needs_shard);
+    }
+
+    /// Returns whether startup has ended without any shard.
+    #[must_use]
+    pub fn has_started_without_shard(&self) -> bool {
+        self.with(|reasons| reasons.needs_shard && reasons.waiting_for.is_empty())
     }
 
     /// Sets whether this process is still receiving pins from other replicas. This condition is independent of the
@@ -104,6 +116,7 @@ impl Readiness {
                     Some(why) => Err(format!("joining: {why}")),
                     None if reasons.joining => Err("joining: receiving pins from the other replicas".into()),
                     None if reasons.isolated => Err("isolated: this replica reaches no shard, but another does".into()),
+                    None if reasons.needs_shard => Err("no shard: discovery has not found any yet".into()),
                     None => Ok(()),
                 };
             }

@@ -46,7 +46,18 @@ pub(super) fn initial_readiness(config: &Config) -> Readiness {
     let sources = discovery::source_names(&config.shards).map(|name| name.as_ref().into());
     let table = config.haproxy.iter().map(|_| haproxy::TABLE_CONDITION.into());
     let first = (!config.shards.is_empty()).then(|| FIRST_SHARD.into());
-    Readiness::new(sources.chain(first).chain(table))
+
+    let readiness = Readiness::new(sources.chain(first).chain(table));
+    readiness.set_needs_shard(!config.shards.is_empty());
+    readiness
+}
+
+/// Waits until a shard has an address, from discovery or from the previous process. The others are only placeholders
+/// for restored pins.
+pub(super) async fn await_first_shard(updates: ShardUpdates, readiness: Readiness) {
+    if updates.watch().wait_for(|shards| shards.iter().any(|shard| !shard.addresses.is_empty())).await.is_ok() {
+        readiness.set_needs_shard(false);
+    }
 }
 
 pub(super) fn routing(

@@ -233,6 +233,9 @@ impl Reloader {
         self.updates.publish(&self.shared.routing.router.set_registry(registry_settings(&new.probes)));
         self.updates.publish(&self.shared.routing.router.set_last_resort(extensions.fail_over_to_drained));
 
+        if new.shards.is_empty() {
+            self.shared.readiness.set_needs_shard(false);
+        }
         self.shared.routing.router.set_lookups(lookup_names(&new.shards));
         self.discovery.replace(&new.shards).await;
         let [before, after] = [&self.config, &new].map(|config| source_names(&config.shards).collect::<BTreeSet<_>>());

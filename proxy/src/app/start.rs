@@ -46,8 +46,8 @@ use super::{
     admin_port::AdminPort,
     bind::{Base, Bound},
     components::{
-        FIRST_SHARD, admin_state, initial_readiness, routing, spawn_maintenance, start_modules, start_workers,
-        watch_shards,
+        FIRST_SHARD, admin_state, await_first_shard, initial_readiness, routing, spawn_maintenance, start_modules,
+        start_workers, watch_shards,
     },
     haproxy, notify,
 };
@@ -248,19 +248,16 @@ impl Components {
             return;
         }
 
-        let mut known = self.updates.watch();
         let initial_discovery = async {
             self.discovery.settled().await;
-            // Wait for a shard with an address, because the others are only placeholders for restored pins. An error
-            // from `wait_for` means that discovery has stopped, which cannot be fixed here.
-            if known.wait_for(|shards| shards.iter().any(|shard| !shard.addresses.is_empty())).await.is_ok() {
-                self.admin.state.meeting_check.settle(FIRST_CHECK_TIMEOUT).await;
-                self.readiness.clear(FIRST_SHARD);
-            }
+            await_first_shard(self.updates.clone(), self.readiness.clone()).await;
+            self.admin.state.meeting_check.settle(FIRST_CHECK_TIMEOUT).await;
+            self.readiness.clear(FIRST_SHARD);
         };
         if tokio::time::timeout(INITIAL_DISCOVERY_TIMEOUT, initial_discovery).await.is_err() {
             let missing = self.readiness.check().err().unwrap_or_default();
             tracing::warn!("initial discovery timed out ({missing}); continuing with the shards known so far");
+            tokio::spawn(await_first_shard(self.updates.clone(), self.readiness.clone()));
         }
 
         if let Some((port, peering_metrics)) = self.haproxy.take() {

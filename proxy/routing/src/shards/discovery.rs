@@ -61,6 +61,8 @@ pub enum DiscoveryEvent {
         /// The error. [`DiscoveryError::kind`] provides a metric label for it.
         error: DiscoveryError,
     },
+    /// The source watches the shards of a Jitsi resource, and its controller offers none.
+    NoneOffered,
 }
 
 /// Callback for every [`DiscoveryEvent`]. It runs on the source's task and must not block.

@@ -303,6 +303,7 @@ pub fn discovery_events(metrics: &Arc<Metrics>, readiness: &Readiness, clock: Cl
             metrics.init_discovery_timestamp(&source, clock.now());
             metrics.discovery_problems.lock().insert(source, error.to_string());
         }
+        DiscoveryEvent::NoneOffered => readiness.set_needs_shard(false),
     })
 }
 
@@ -322,6 +323,7 @@ pub fn awaiting_discovery(events: DiscoveryEvents, updates: &ShardUpdates) -> Di
                     failing.lock().insert(Arc::clone(source));
                 }
             }
+            DiscoveryEvent::NoneOffered => {}
         }
         events(event);
     })

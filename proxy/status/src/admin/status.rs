@@ -122,6 +122,7 @@ impl Monitor {
         ProcessFacts {
             now_ms: Clock::unix_seconds().saturating_mul(1000),
             not_ready: state.readiness.check().err(),
+            has_started_without_shard: state.readiness.has_started_without_shard(),
             is_table_full: state.routing.router.len() >= max_rooms,
             refused_reload: refused.as_ref().map(|it| (it.refused.error.clone(), it.refused.advice.clone())),
             file_error: state.file_error.load().as_deref().cloned(),

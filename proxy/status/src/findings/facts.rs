@@ -118,6 +118,7 @@ fn closing_route(routes: &[Route]) -> Option<usize> {
 pub(crate) struct ProcessFacts {
     pub(crate) now_ms: i64,
     pub(crate) not_ready: Option<String>,
+    pub(crate) has_started_without_shard: bool,
     pub(crate) is_table_full: bool,
     /// The error of a refused reload, and the advice.
     pub(crate) refused_reload: Option<(String, String)>,

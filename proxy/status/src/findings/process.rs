@@ -117,7 +117,8 @@ fn check_site(facts: &Facts<'_>, found: &mut Vec<Finding>) {
 
     if !facts.shards.iter().any(|it| it.shard.takes_rooms()) {
         let cure = "Add or repair a shard, or return one to service, as the finding about that shard describes.";
-        let delay = if facts.process.not_ready.is_some() { READINESS_DELAY } else { Duration::ZERO };
+        let is_transient = facts.process.not_ready.is_some() && !facts.process.has_started_without_shard;
+        let delay = if is_transient { READINESS_DELAY } else { Duration::ZERO };
         found.push(Critical.finding("no_shard", "no shard accepts new rooms", cure).after(delay));
     } else if !facts.shards.iter().any(|it| it.shard.can_start_meetings()) {
         let cure = "Repair a shard. Rooms are still sent to the shards whose state is ready, because the check could be wrong.";

@@ -144,6 +144,43 @@ async fn restarted_proxy_reaches_the_rooms_of_a_shard_that_dns_omits() {
     assert_eq!(proxy.tunnel("call").await.shard_name().await, "b");
 }
 
+async fn until_readiness(proxy: &TestProxy, expected: &str) {
+    let url = proxy.admin_url("/readyz");
+    let readiness = async || client().get(&url).send().await.ok()?.text().await.ok();
+    poll_until(expected, readiness, |text| text.as_ref().is_some_and(|text| text.starts_with(expected))).await;
+}
+
+#[tokio::test]
+async fn proxy_is_not_ready_before_its_first_shard_and_stays_ready_after_its_last() {
+    let a = stub("a").await;
+    let dns = DnsServer::start().await;
+    let proxy = TestProxy::launch(&config(&dns).replace("down: 5s", "down: 500ms"));
+    until_readiness(&proxy, "no shard").await;
+    let status = async || proxy.json("/v1/status").await.to_string();
+    poll_until("the status is critical", status, |status| status.contains("no shard accepts new rooms")).await;
+
+    announce(&dns, &[&a]);
+    until_readiness(&proxy, "ready").await;
+
+    dns.remove(SERVICE);
+    proxy.until_shard("a", "is gone", serde_json::Value::is_null).await;
+    until_readiness(&proxy, "ready").await;
+}
+
+#[tokio::test]
+#[ignore = "needs a Kubernetes API server: make test-all"]
+async fn proxy_without_services_is_ready_only_if_a_controller_manages_them() {
+    let kubeconfig = testkit::ControlPlane::shared().kubeconfig();
+    let launch = |selector: &str| {
+        let source = format!("namespace: default, selector: '{selector}', kubeconfig: {kubeconfig:?}");
+        TestProxy::launch(&format!("shards: {{kubernetes: [{{{source}}}]}}\n"))
+    };
+
+    let (managed, mistaken) = (launch("apps.jit.si/shard-state,apps.jit.si/jitsi=empty"), launch("app=misspelt"));
+    until_readiness(&managed, "ready").await;
+    until_readiness(&mistaken, "no shard").await;
+}
+
 /// The restored shards get no new rooms, so the replica would refuse those that it owns.
 #[tokio::test]
 async fn replica_that_restarts_while_its_discovery_fails_is_not_ready() {
@@ -166,9 +203,7 @@ async fn replica_that_restarts_while_its_discovery_fails_is_not_ready() {
     assert!(proxy.process.wait(Duration::from_secs(30)).await.success());
     proxy.process.restart();
 
-    let url = format!("http://{}/readyz", proxy.admin());
-    let readiness = async || client().get(&url).send().await.ok()?.text().await.ok();
-    poll_until("isolation", readiness, |text| text.as_ref().is_some_and(|text| text.starts_with("isolated"))).await;
+    until_readiness(proxy, "isolated").await;
 
     announce(&dns, &[&cluster.shards[0], &cluster.shards[1]]);
     cluster.ready().await;

@@ -118,12 +118,12 @@ async fn writes_need_the_token_and_reload_rotates_it() {
 }
 
 #[tokio::test]
-async fn unresponsive_dns_is_reported_and_blocks_neither_readiness_nor_shutdown() {
+async fn unresponsive_dns_is_reported_and_blocks_neither_startup_nor_shutdown() {
     let dns = DnsServer::start().await;
     dns.set_behaviour("_http._tcp.web.test", DnsBehaviour::Silent);
     let started = Instant::now();
     let body = format!("shards: {{dns: [{{srv: _http._tcp.web.test, servers: [\"{}\"]}}]}}\n", dns.address());
-    let (mut proxy, mut terminated) = (TestProxy::launch(&body), TestProxy::launch(&body));
+    let (proxy, mut terminated) = (TestProxy::launch(&body), TestProxy::launch(&body));
     for proxy in [&proxy, &terminated] {
         let url = proxy.admin_url("/readyz");
         until("the admin port responds", async || reqwest::get(&url).await.is_ok()).await;
@@ -136,8 +136,8 @@ async fn unresponsive_dns_is_reported_and_blocks_neither_readiness_nor_shutdown(
     assert_eq!(waiting.status, 503, "{waiting:?}");
     assert!(waiting.body.contains("waiting for") && waiting.body.contains("dns:_http._tcp.web.test"), "{waiting:?}");
     assert_eq!(proxy.metrics().await.get("roompin_ready"), Some(0.0));
-    proxy.ready().await;
-    assert!(started.elapsed() >= Duration::from_secs(4), "became ready without waiting for DNS");
+    proxy.until_logged(&["INFO", "serving"]).await;
+    assert!(started.elapsed() >= Duration::from_secs(4), "started to serve without waiting for DNS");
     let refused = proxy.get("/http-bind?room=x").await;
     assert!(refused.status == 503 && refused.headers.contains_key("retry-after"), "{refused:?}");
     proxy.until_logged(&["WARN", "initial discovery timed out", "dns:_http._tcp.web.test"]).await;

@@ -24,7 +24,7 @@ use tokio::time::{Instant, MissedTickBehavior};
 
 use self::view::View;
 use super::{
-    DiscoveryError, Reporter,
+    DiscoveryError, DiscoveryEvent, Reporter,
     kube_api::{
         API_CHECK_INTERVAL, RELIST_DELAY, RESYNC_INTERVAL, SETUP_RETRY_DELAY, WatchUpdate, check_api, connect, is_gone,
         is_synced, observe, watch_error,
@@ -36,6 +36,8 @@ use super::{
 const DEBOUNCE_DELAY: Duration = Duration::from_millis(50);
 /// Label that links an EndpointSlice to its Service.
 const SERVICE_LABEL: &str = "kubernetes.io/service-name";
+/// Start of the selector's term that selects the Services of one Jitsi resource.
+const JITSI_TERM: &str = "apps.jit.si/jitsi=";
 
 /// Watches one selector until the task is aborted or the receiver is dropped.
 pub(super) async fn run(source: KubernetesSource, reporter: Reporter) {
@@ -172,6 +174,12 @@ impl Watcher {
     async fn publish(&mut self, services: &[Arc<Service>], slices: &[Arc<EndpointSlice>]) -> bool {
         let View { shards, problems } = view::shards(services, slices, &self.source, &self.published);
         (self.reporter.annotate)(view::annotations(services, &self.source, &self.reporter.source));
+
+        // With any other selector, an empty list is more likely a mistake than a site that is scaled to zero.
+        let has_controller = self.source.selector.split(',').any(|term| term.trim().starts_with(JITSI_TERM));
+        if has_controller && shards.is_empty() && problems.is_empty() {
+            (self.reporter.events)(DiscoveryEvent::NoneOffered);
+        }
 
         let known: HashSet<_> = self.service_problems.iter().map(ToString::to_string).collect();
         for problem in &problems {

@@ -146,7 +146,7 @@ impl Fixture {
         let reports = self.reports.lock().unwrap();
         let kind = |report: &DiscoveryEvent| match report {
             DiscoveryEvent::Failed { error, .. } => Some(error.kind()),
-            DiscoveryEvent::Answered { .. } => None,
+            DiscoveryEvent::Answered { .. } | DiscoveryEvent::NoneOffered => None,
         };
         reports.iter().filter_map(kind).collect()
     }
