@@ -12,6 +12,7 @@ mod memory;
 mod notify;
 mod old_process;
 mod reload;
+mod restrictions;
 mod shutdown;
 mod start;
 
@@ -115,6 +116,7 @@ async fn serve(mut start: Start, extensions: Extensions, log: LogHandle) -> anyh
 
     parts.take_over(&config, &base).await?;
     let Serving { connections, ports, generation, close, shutting_down, close_idle } = parts.accept(&config).await?;
+    restrictions::record(&config).await;
     let Components {
         readiness,
         updates,

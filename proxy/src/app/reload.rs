@@ -247,6 +247,7 @@ impl Reloader {
             router.replace(media);
         }
 
+        super::restrictions::record(&new).await;
         self.config = new;
     }
 }

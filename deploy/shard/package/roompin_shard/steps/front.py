@@ -14,6 +14,8 @@ from ..shard import SITE_FILE, Shard
 
 _CHALLENGES = "/.well-known/acme-challenge/"
 _CA_FILE = "/etc/ssl/certs/ca-certificates.crt"
+# The proxy keeps this file while its configuration restricts access.
+_RESTRICTED = "/var/lib/roompin/restricted"
 # The proxy trusts nginx, so these headers of a client must not reach it.
 _FORWARDING = "Forwarded X-Forwarded-Host X-Client-IP X-Original-Forwarded-For X-Original-URL X-Rewrite-URL"
 
@@ -110,7 +112,10 @@ def _variables(shard: Shard, ports: Ports) -> list[str]:
 
 
 def _fallback(shard: Shard, ports: Ports) -> list[str]:
-    """While the proxy is down, one machine is plain Jitsi. Two use the other's proxy, because a room must not split."""
+    """While the proxy is down, one machine is plain Jitsi, unless that would lift a restriction.
+
+    Two machines use the other's proxy, because a room must not split.
+    """
     peer = shard.options.peer
     target = f"{peer}:{ports.peer}" if peer else f"127.0.0.1:{ports.shard}"
     verify = f"proxy_ssl_verify on; proxy_ssl_verify_depth 5; proxy_ssl_trusted_certificate {_CA_FILE};"
@@ -124,6 +129,7 @@ def _fallback(shard: Shard, ports: Ports) -> list[str]:
             "server",
             f"listen 127.0.0.1:{ports.fallback};",
             "access_log off;",
+            *([] if peer else [f"open_file_cache off; if (-e {_RESTRICTED}) {{ return 503; }}"]),
             f"location / {{ proxy_pass https://{target}; proxy_redirect off; }}",
             *([f"location {_CHALLENGES} {{ {relay} }}"] if peer else []),
             f"proxy_ssl_name {shard.domain}; proxy_ssl_server_name on; proxy_ssl_protocols TLSv1.2 TLSv1.3;",

@@ -96,6 +96,7 @@ services:
     <<: *roompin
     restart: ${{RESTART_POLICY:-unless-stopped}}
     networks: {{ {network}: {{ aliases: [{proxy_alias}] }} }}
+    environment: {{ STATE_DIRECTORY: /var/lib/roompin }}
     labels:
       traefik.enable: "false"
 {proxy_settings}    volumes:
@@ -118,6 +119,8 @@ services:
       ROOMPIN_PROXY: {proxy_alias}
 {web_settings}    volumes:
       - roompin-files:/roompin:ro
+      # The proxy records here whether nginx may bypass it while it is down.
+      - roompin-state:/var/lib/roompin:ro
       - ./roompin/nginx/site.conf:/config/nginx-custom/00-roompin.conf:ro,z
       - ./roompin/nginx/http.conf:/config/nginx/site-confs/00-roompin.conf:ro,z
 
