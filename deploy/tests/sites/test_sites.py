@@ -14,7 +14,7 @@ from test_two_machines import MachineTest
 ROOT = Path(__file__).resolve().parents[3]
 PROXY = ROOT / os.environ.get("CARGO_TARGET_DIR", "target") / "debug/roompin-proxy"
 STATE = Path("/var/lib/roompin")
-TIMEOUT = 60
+TIMEOUT = 30
 
 CLIENT = "203.0.113.9"
 # The addresses of the Compose project's network, of another one that the web container shares, and of the hosts.
@@ -28,7 +28,7 @@ RESTRICTIONS = [
     "rooms: { banned: [standup] }",
     "rooms: { banned_file: rooms }",
     "routes: [{ path: /http-bind, allow: [192.0.2.0/24] }]",
-    "routes: [{ path: /http-bind, respond: { status: 403 } }]",
+    "routes: [{ path: /http-bind, respond: 403 }]",
 ]
 
 
@@ -42,6 +42,7 @@ def setUpModule() -> None:
     run(f"printf '{WEB} roompin-shard-of-test\\n' >/var/lib/hosts && mount --no-mtab --bind /var/lib/hosts /etc/hosts")
 
     run("ip link add project type veth peer name shared && ip link set project up && ip link set shared up")
+    run("ip address add fd00:18::2/64 dev project nodad && ip address add fd00:19::2/64 dev shared nodad")
     run(f"ip address add {WEB}/16 dev project && ip address add 172.19.0.2/16 dev shared")
     for address in (CLIENT, PROXY_CONTAINER, FOREIGN_CONTAINER, PEER, STRANGER):
         run(f"ip address add {address}/32 dev lo")
@@ -160,7 +161,7 @@ class ComposeHost(Host):
             http_configuration >nginx/http.conf
             ROOMPIN_PROXY={PROXY_CONTAINER} site_configuration >nginx/meet.conf
             sed -i s/roompin-of-test/{PROXY_CONTAINER}/ nginx/http.conf"""
-        variables = {"ROOMPIN_PROXY": "roompin-of-test", "ROOMPIN_PEER": self.peer, "ENABLE_IPV6": "0"}
+        variables = {"ROOMPIN_PROXY": "roompin-of-test", "ROOMPIN_PEER": self.peer}
         subprocess.run(["sh", "-c", script], cwd=self.etc, env={**os.environ, **variables}, check=True)
 
         self.write("nginx/meet.conf", self.read("nginx/meet.conf") + "location / { return 200; }")
@@ -170,3 +171,18 @@ class ComposeHost(Host):
 
 class Compose(Fallback, ComposeHost):
     pass
+
+
+class ComposePair(ComposeHost):
+    peer = PEER
+
+    def test_ports_that_trust_the_senders_header_admit_only_the_proxies(self):
+        self.start_proxy(RESTRICTIONS[0])
+        for port in (8480, 8481):
+            url = f"http://{WEB}:{port}/"
+            self.wait_for(200, url, PEER)
+            sources = (PROXY_CONTAINER, STRANGER, FOREIGN_CONTAINER)
+            self.assertEqual([status(url, it, "--header", f"X-Forwarded-For: {PEER}") for it in sources], [200, 0, 0])
+
+        self.assertEqual(status(f"http://{WEB}:8480/", PEER, "--header", f"X-Forwarded-For: {CLIENT}"), 403)
+        self.assertEqual([status(f"http://[{it}]:8481/", it) for it in ("fd00:18::2", "fd00:19::2")], [200, 0])

@@ -73,9 +73,10 @@ pub(super) fn override_file(project: &Project, pair: Option<Pair>) -> String {
     let (proxy_settings, web_settings) = match pair {
         None => Default::default(),
         Some(Pair { own, other, .. }) => (
-            format!("      roompin.peer: {other}\n    ports: [\"{own}:7946:7946\", \"{own}:8480:8080\"]\n"),
+            format!("      roompin.peer: {other}\n    ports: [\"{own}:7946:7946\"]\n"),
             format!(
-                "      ROOMPIN_PEER: {other}\n      ROOMPIN_HTTP_PORT: {:?}\n    ports: [\"{own}:8481:8481\"]\n",
+                "      ROOMPIN_PEER: {other}\n      ROOMPIN_HTTP_PORT: {:?}\n    \
+                 ports: [\"{own}:8480:8480\", \"{own}:8481:8481\"]\n",
                 project.http_port()
             ),
         ),
