@@ -124,6 +124,19 @@ class Copy(MachineTest):
         names = ["nginx/conf.d/login.conf", "nginx/users", OTHER_SITE]
         self.assertEqual([self.etc / name in entries for name in names], [True, True, False])
 
+    def test_proxies_get_the_same_keys(self):
+        keys = [f"roompin/{name}.key" for name in ["room", "mesh", "module"]]
+        for name in keys:
+            self.write(name, "first")
+            (self.etc / name).chmod(0o640)
+        received = self.copy()
+
+        self.write(keys[0], "second")
+        for name in keys[1:]:
+            (self.etc / name).unlink()
+        changes = self.changes(received)
+        self.assertEqual([(changes[name].text, changes[name].mode) for name in keys], [("first", 0o640)] * 3)
+
     def test_accounts_become_equal_except_that_of_the_bridge(self):
         ann, bob, jvb = (f"data/auth%2emeet%2etest/accounts/{name}.dat" for name in ["ann", "bob", "jvb"])
         for name in [ann, jvb]:
