@@ -38,7 +38,7 @@ pub(super) fn initialise(options: &Init, path: &Path, out: &mut impl Write) -> R
     let pair = pair(options).map_err(InitError::Usage)?;
     let project = Project::parse(&read_input()?).map_err(InitError::Usage)?;
     let options = &Init { site: project.site(&options.site), ..options.clone() };
-    let directory = Directory::open(path)?;
+    let mut directory = Directory::open(path)?;
 
     let mut obstacles = project.obstacles(pair.is_some());
     if !options.site.path.is_empty() {
@@ -58,9 +58,14 @@ pub(super) fn initialise(options: &Init, path: &Path, out: &mut impl Write) -> R
         return Err(InitError::Usage(format!("{}: {}: {}", directory::CONFIGURATION, error.field, error.message)));
     }
 
+    if pair.is_some() && project.has_local_gateway() {
+        directory.add_variables(&text::gateway_variables(&project, &options.site.authority()))?;
+        report +=
+            "Jigasi's calls will pass through the proxy. The next commands restart Jigasi, which ends its calls.\n";
+    }
     directory.write(&configuration, &text::override_file(&project, pair), options.credentials_file.as_deref())?;
 
-    for note in project.notes(pair.is_some()) {
+    for note in project.notes() {
         let _ = writeln!(report, "Note: {note}");
     }
     report += &text::next_steps(&project, existing.is_none());

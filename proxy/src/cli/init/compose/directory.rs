@@ -53,6 +53,14 @@ impl Directory {
         Ok(this)
     }
 
+    /// Makes [`Self::write`] append these lines to `.env`, unless they are there already.
+    pub(super) fn add_variables(&mut self, lines: &str) -> Result<(), InitError> {
+        if !self.read(".env")?.is_some_and(|env| env.contains(lines)) {
+            self.activation += lines;
+        }
+        Ok(())
+    }
+
     pub(super) fn configuration(&self) -> Result<Option<String>, InitError> {
         self.read(CONFIGURATION)
     }

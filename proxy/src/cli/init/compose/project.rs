@@ -180,7 +180,7 @@ impl Project {
     }
 
     /// Returns what the operator must check, because the project does not show it.
-    pub(super) fn notes(&self, is_pair: bool) -> Vec<String> {
+    pub(super) fn notes(&self) -> Vec<String> {
         let (web, prosody) = (&self.services[&self.web], &self.services[&self.prosody]);
         let mut notes = Vec::new();
 
@@ -195,13 +195,13 @@ impl Project {
         if web.volumes.iter().any(|mount| ["/defaults", "/defaults/meet.conf"].contains(&mount.target.as_str())) {
             notes.push("Your meet.conf must include the directory nginx-custom, as Jitsi's does.".into());
         }
-
-        let is_gateway = |service: &Service| !service.variable("JIGASI_SIP_URI").is_empty();
-        let mut gateways = self.services.values().filter(|service| is_gateway(service));
-        if is_pair && gateways.any(|service| service.variable("BOSH_URL_PATTERN").is_empty()) {
-            notes.push("Callers can miss their room. Jigasi needs two variables: docs/integrations.md.".into());
-        }
         notes
+    }
+
+    /// Returns whether a Jigasi joins each room on its own host, wherever the meeting is.
+    pub(super) fn has_local_gateway(&self) -> bool {
+        let mut gateways = self.services.values().filter(|service| !service.variable("JIGASI_SIP_URI").is_empty());
+        gateways.any(|service| service.variable("BOSH_URL_PATTERN").is_empty())
     }
 
     fn is_own_url(&self, url: &str) -> bool {

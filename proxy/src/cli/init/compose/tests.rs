@@ -106,6 +106,20 @@ fn second_host_is_added_and_removed_without_losing_an_edit_or_its_name() {
 }
 
 #[test]
+fn gateway_without_a_url_of_its_own_is_sent_through_the_proxy() {
+    let with_url = |url: Option<&str>| {
+        project(&json!({"jigasi": {"environment": {"JIGASI_SIP_URI": "a@sip.test", "BOSH_URL_PATTERN": url}}})).unwrap()
+    };
+    let projects = [with_url(None), with_url(Some("https://own.test")), project(&json!({})).unwrap()];
+    assert_eq!(projects.each_ref().map(Project::has_local_gateway), [true, false, false]);
+
+    let variables = text::gateway_variables(&projects[0], "meet.test:8443");
+    assert!(variables.contains("='https://meet.test:8443{subdomain}/http-bind?room={roomName}&roompin=gateway'"));
+    assert!(variables.contains("=http://roompin-shard-of-myjitsi:8481{subdomain}/http-bind?room={roomName}\""));
+    assert!(variables.trim().lines().all(|line| line.contains("roompin.yml")), "the guide's removal needs this");
+}
+
+#[test]
 fn override_follows_the_files_that_compose_has_read_so_far() {
     let usual = ["docker-compose.yml", "docker-compose.override.yml"];
 

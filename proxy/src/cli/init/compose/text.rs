@@ -25,6 +25,19 @@ pub(super) fn next_steps(project: &Project, is_first_run: bool) -> String {
     )
 }
 
+/// Returns the lines for `.env` that send incoming calls through the proxy, and keep outgoing calls on their own shard.
+/// The guide's removal deletes each line that names the override file.
+pub(super) fn gateway_variables(project: &Project, authority: &str) -> String {
+    let path = "{subdomain}/http-bind?room={roomName}";
+    let own_shard = format!("http://{}:8481{path}", project.alias("roompin-shard"));
+
+    format!(
+        "\nBOSH_URL_PATTERN='https://{authority}{path}&roompin=gateway' # For roompin.yml\n\
+         JIGASI_CONFIGURATION=\"${{JIGASI_CONFIGURATION:+${{JIGASI_CONFIGURATION}},}}\
+         net.java.sip.communicator.impl.protocol.jabber.acc-0.BOSH_URL_PATTERN={own_shard}\" # For roompin.yml\n"
+    )
+}
+
 pub(super) fn configuration(project: &Project, pair: Option<Pair>, meetings: &str) -> String {
     format!(
         "{HEADER}\n\
