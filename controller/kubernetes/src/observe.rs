@@ -15,6 +15,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use controller_api::{Counts, JITSI_LABEL, Jitsi, JitsiShard, SHARD_STATE_LABEL, SIGNALLING_REVISION, ShardState};
 use controller_objects::{
     build::{Component, Kinds, name},
+    resources::secrets::{ADMIN_TOKEN_KEY, admin_secret_name},
     validate::{Dependency, DependencyKind, Existing},
 };
 use controller_plan::{
@@ -256,10 +257,18 @@ pub async fn proxies(
     jitsi: &Owner,
 ) -> Result<Vec<ProxyReport>, Error> {
     let pods = proxy_pods(client, namespace, &jitsi.name).await?;
+    if pods.is_empty() {
+        return Ok(Vec::new());
+    }
+    let token = &admin_token(client, namespace, &jitsi.name).await?;
 
     let with_address = pods.iter().filter_map(|pod| Some((pod, PodView(pod).assigned_address()?.to_owned())));
     let proxies = join_all(with_address.map(|(pod, ip)| async move {
-        ProxyReport { pod: pod.name_any(), ready: PodView(pod).is_ready(), answer: pod_client.shard(&ip, shard).await }
+        ProxyReport {
+            pod: pod.name_any(),
+            ready: PodView(pod).is_ready(),
+            answer: pod_client.shard(&ip, token, shard).await,
+        }
     }));
     Ok(proxies.await)
 }
@@ -274,12 +283,20 @@ pub(crate) async fn proxy_views(
 ) -> Result<Option<ProxyViews>, Error> {
     let pods = proxy_pods(client, namespace, jitsi).await?;
     let ready = pods.iter().map(PodView).filter(|pod| pod.is_ready() && !pod.is_deleting());
+    let token = admin_token(client, namespace, jitsi).await?;
 
     let requests: Option<Vec<_>> =
-        ready.filter_map(PodView::assigned_address).map(|ip| pod_client.proxy_view(ip)).collect();
+        ready.filter_map(PodView::assigned_address).map(|ip| pod_client.proxy_view(ip, &token)).collect();
     let Some(requests) = requests else { return Ok(None) };
 
     Ok(Some(join_all(requests).await.into_iter().collect()))
+}
+
+/// Fetches the token of the proxies' admin API. It is empty while its Secret is missing.
+pub(crate) async fn admin_token(client: &Client, namespace: &str, jitsi: &str) -> Result<String, Error> {
+    let secret = data(client, namespace, DependencyKind::Secret, &admin_secret_name(jitsi)).await?;
+    let token = secret.and_then(|(_, mut data)| data.remove(ADMIN_TOKEN_KEY)).unwrap_or_default();
+    Ok(String::from_utf8_lossy(&token.0).trim().to_owned())
 }
 
 /// Lists the proxy pods of a Jitsi resource, sorted by name.

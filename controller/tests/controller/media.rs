@@ -1,6 +1,7 @@
 //! Tests the HTTP clients against stubs of a bridge, Jigasi, Jicofo and a recorder, and against misbehaving servers.
 
 use std::{
+    collections::BTreeSet,
     net::Ipv4Addr,
     sync::{Arc, Mutex},
 };
@@ -38,8 +39,10 @@ impl StubServer {
         let recorded = requests.clone();
         let handler = async move |request: Request| {
             let request_line = format!("{} {}", request.method(), request.uri());
+            let authorization = request.headers().get("authorization").map(|value| value.to_str().unwrap().to_owned());
             let body = to_bytes(request.into_body(), 1000).await.unwrap();
-            let line = format!("{request_line} {}", String::from_utf8_lossy(&body));
+            let line =
+                format!("{request_line} {}{}", authorization.unwrap_or_default(), String::from_utf8_lossy(&body));
             recorded.lock().unwrap().push(line.trim_end().to_owned());
             let found = table.into_iter().find(|(known, ..)| *known == request_line);
             let (_, status, body) = found.unwrap_or_else(|| (request_line, 404, String::new()));
@@ -134,6 +137,17 @@ async fn client_uses_each_components_own_api() {
         "GET /jibri/api/v1.0/health",
     ];
     assert_eq!(requests, expected);
+}
+
+#[tokio::test]
+async fn every_read_of_a_proxy_has_the_admin_token() {
+    let table = [("GET /v1/shards", 200, r#"{"shards": []}"#), ("GET /v1/status", 200, r#"{"findings": []}"#)];
+    let server = StubServer::start(&table).await;
+    send(server.port, async |client| client.shard(LOCALHOST, "t", "meet-0").await).await.unwrap();
+    send(server.port, async |client| client.proxy_view(LOCALHOST, "t").unwrap().await).await.unwrap();
+
+    let requests = BTreeSet::from_iter(server.requests.lock().unwrap().clone());
+    assert_eq!(Vec::from_iter(requests), ["GET /v1/shards Bearer t", "GET /v1/status Bearer t"]);
 }
 
 #[tokio::test]

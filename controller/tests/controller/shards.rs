@@ -9,6 +9,7 @@ mod defaults;
 mod dial_in;
 pub(crate) mod drift;
 mod images;
+mod keys;
 mod load;
 mod login;
 mod module;

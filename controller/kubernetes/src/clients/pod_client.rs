@@ -17,11 +17,16 @@ pub trait PodClient: BridgeClient + JigasiClient + JicofoClient + Send + Sync {
     fn focus<'a>(&'a self, ip: &'a str) -> BoxFuture<'a, Result<JicofoStats, String>>;
 
     /// Fetches a shard's state from the proxy at `ip`. Returns `None` if the proxy does not know the shard.
-    fn shard<'a>(&'a self, ip: &'a str, shard: &'a str) -> BoxFuture<'a, Result<Option<ProxyShard>, String>>;
+    fn shard<'a>(
+        &'a self,
+        ip: &'a str,
+        token: &'a str,
+        shard: &'a str,
+    ) -> BoxFuture<'a, Result<Option<ProxyShard>, String>>;
 
     /// Fetches the shards and the findings of the proxy at `ip`. Returns `None` if this client does not support that, in
     /// which case a shard serves as soon as its components are ready.
-    fn proxy_view<'a>(&'a self, _ip: &'a str) -> Option<BoxFuture<'a, Result<ProxyView, String>>> {
+    fn proxy_view<'a>(&'a self, _ip: &'a str, _token: &'a str) -> Option<BoxFuture<'a, Result<ProxyView, String>>> {
         None
     }
 
@@ -46,12 +51,17 @@ impl PodClient for HttpPodClient {
         Box::pin(jicofo::fetch_stats(self, ip))
     }
 
-    fn shard<'a>(&'a self, ip: &'a str, shard: &'a str) -> BoxFuture<'a, Result<Option<ProxyShard>, String>> {
-        Box::pin(proxy::fetch_shard(self, ip, shard))
+    fn shard<'a>(
+        &'a self,
+        ip: &'a str,
+        token: &'a str,
+        shard: &'a str,
+    ) -> BoxFuture<'a, Result<Option<ProxyShard>, String>> {
+        Box::pin(proxy::fetch_shard(self, ip, token, shard))
     }
 
-    fn proxy_view<'a>(&'a self, ip: &'a str) -> Option<BoxFuture<'a, Result<ProxyView, String>>> {
-        Some(Box::pin(proxy::fetch_view(self, ip)))
+    fn proxy_view<'a>(&'a self, ip: &'a str, token: &'a str) -> Option<BoxFuture<'a, Result<ProxyView, String>>> {
+        Some(Box::pin(proxy::fetch_view(self, ip, token)))
     }
 
     fn evacuate<'a>(

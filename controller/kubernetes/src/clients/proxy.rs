@@ -46,8 +46,13 @@ pub(super) async fn evacuate(
 }
 
 /// Fetches a shard's state from the proxy at `ip`. Returns `None` if the proxy does not know the shard.
-pub(super) async fn fetch_shard(http: &HttpPodClient, ip: &str, shard: &str) -> Result<Option<ProxyShard>, String> {
-    let list: ShardList = http.get(ip, http.ports.admin, "/v1/shards", &[]).await?;
+pub(super) async fn fetch_shard(
+    http: &HttpPodClient,
+    ip: &str,
+    token: &str,
+    shard: &str,
+) -> Result<Option<ProxyShard>, String> {
+    let list: ShardList = http.with_token(token)?.get(ip, http.ports.admin, "/v1/shards", &[]).await?;
     Ok(list.shards.into_iter().find(|view| view.name == shard).map(|view| ProxyShard {
         discovery: view.discovery,
         rooms: view.rooms,
@@ -56,7 +61,8 @@ pub(super) async fn fetch_shard(http: &HttpPodClient, ip: &str, shard: &str) -> 
 }
 
 /// Fetches the shards and the findings of the proxy at `ip`.
-pub(super) async fn fetch_view(http: &HttpPodClient, ip: &str) -> Result<ProxyView, String> {
+pub(super) async fn fetch_view(http: &HttpPodClient, ip: &str, token: &str) -> Result<ProxyView, String> {
+    let http = http.with_token(token)?;
     let mut view: ProxyView = http.get(ip, http.ports.admin, "/v1/shards", &[]).await?;
 
     let (status, body) = http.send(Method::GET, (ip, http.ports.admin), "/v1/status", &[], None).await?;

@@ -65,7 +65,7 @@ impl Definition for Proxy {
         all.extend(common::access(model, Component::Proxy, WATCHED));
         all.push(common::config_map(model, Component::Proxy, &config::config(model, &edge.proxy)));
         all.extend(objects::services(model, &edge.proxy));
-        all.push(objects::stateful_set(model, &edge.proxy));
+        all.push(objects::stateful_set(model, &edge.proxy, input.secrets));
         all.extend(routes::all(model, edge, input.kinds));
         all
     }

@@ -45,12 +45,21 @@ struct State {
     /// The faults that the proxies' meeting check finds, by shard.
     faults: BTreeMap<String, String>,
     are_proxies_silent: bool,
+    /// The only token that the proxies accept. By default they accept any that is not empty.
+    token: Option<String>,
     /// Every value set in `conferences`, with its time.
     history: Vec<(Timestamp, String, Result<u64, String>)>,
     /// Shards that were deleted while they had, or may have had, participants.
     interrupted: BTreeSet<String>,
     discovery: BTreeMap<String, ShardState>,
     shard_of: BTreeMap<String, String>,
+}
+
+impl State {
+    fn authorize(&self, token: &str) -> Result<(), String> {
+        let is_valid = self.token.as_ref().map_or(!token.is_empty(), |expected| expected == token);
+        if is_valid { Ok(()) } else { Err("HTTP status 403 Forbidden".to_owned()) }
+    }
 }
 
 impl PodClient for FakePodClient {
@@ -70,7 +79,12 @@ impl PodClient for FakePodClient {
         })
     }
 
-    fn shard<'a>(&'a self, _: &'a str, shard: &'a str) -> BoxFuture<'a, Result<Option<ProxyShard>, String>> {
+    fn shard<'a>(
+        &'a self,
+        _: &'a str,
+        token: &'a str,
+        shard: &'a str,
+    ) -> BoxFuture<'a, Result<Option<ProxyShard>, String>> {
         let state = self.conferences.state();
         let conferences = state.conferences.get(shard).cloned().unwrap_or(Ok(0)).unwrap_or_default();
         let known = state.discovery.get(shard).copied();
@@ -79,10 +93,11 @@ impl PodClient for FakePodClient {
             rooms: conferences + state.idle_pins,
             tunnels: 3 * conferences,
         });
-        Box::pin(async move { Ok(response) })
+        let response = state.authorize(token).map(|()| response);
+        Box::pin(async move { response })
     }
 
-    fn proxy_view<'a>(&'a self, _: &'a str) -> Option<BoxFuture<'a, Result<ProxyView, String>>> {
+    fn proxy_view<'a>(&'a self, _: &'a str, token: &'a str) -> Option<BoxFuture<'a, Result<ProxyView, String>>> {
         let state = self.conferences.state();
         let mut shards = Vec::new();
         let mut findings = Vec::new();
@@ -99,7 +114,11 @@ impl PodClient for FakePodClient {
         }
 
         let view = serde_json::from_value(json!({"shards": shards, "findings": findings})).unwrap();
-        let response = if state.are_proxies_silent { Err("no connection".to_owned()) } else { Ok(view) };
+        let response = if state.are_proxies_silent {
+            Err("no connection".to_owned())
+        } else {
+            state.authorize(token).map(|()| view)
+        };
         Some(Box::pin(async move { response }))
     }
 
@@ -132,6 +151,10 @@ impl Conferences {
     /// Makes the requests for the proxies' verdicts fail.
     pub(crate) fn silence_proxies(&self, is_silent: bool) {
         self.state().are_proxies_silent = is_silent;
+    }
+
+    pub(crate) fn require_token(&self, token: &str) {
+        self.state().token = Some(token.to_owned());
     }
 
     pub(crate) fn set_idle_pins(&self, number: u64) {

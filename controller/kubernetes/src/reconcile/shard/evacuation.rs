@@ -1,16 +1,14 @@
 //! Asks a proxy to move the rooms of a shard whose drain deadline has passed.
 
-use controller_objects::resources::secrets::{ADMIN_TOKEN_KEY, admin_secret_name};
 use controller_plan::{
     Note,
     drain::{self, DrainInput, Outcome},
 };
-use k8s_openapi::api::core::v1::Secret;
-use kube::{Api, Resource, ResourceExt};
+use kube::{Resource, ResourceExt};
 
 use super::reconciler::ShardReconciler;
 use crate::{
-    apply::{Error, command_pod, read},
+    apply::{Error, command_pod},
     kube_client::pass,
     observe::{self, OwnerState, PodView},
     status::{Fact, kinds, true_since},
@@ -45,16 +43,13 @@ impl ShardReconciler<'_> {
         let shard = self.shard.name_any();
         let namespace = self.shard.namespace().unwrap_or_default();
 
-        let secrets: Api<Secret> = Api::namespaced(client.clone(), &namespace);
-        let secret = read("get the admin token", secrets.get_opt(&admin_secret_name(&jitsi.name))).await?;
-        let token = secret.and_then(|secret| secret.data?.remove(ADMIN_TOKEN_KEY)).unwrap_or_default();
-        let token = String::from_utf8_lossy(&token.0);
+        let token = observe::admin_token(client, &namespace, &jitsi.name).await?;
 
         // The list is sorted by name, so each reconcile asks the same proxy.
         let proxies = observe::proxy_pods(client, &namespace, &jitsi.name).await?;
         for ip in proxies.iter().filter(|pod| PodView(pod).is_ready()).filter_map(|pod| PodView(pod).assigned_address())
         {
-            let request = self.context.media.evacuate(ip, token.trim(), &shard, rate);
+            let request = self.context.media.evacuate(ip, &token, &shard, rate);
             let response = command_pod(&self.context.leadership, &format!("evacuate {shard}"), request).await?;
 
             match response {

@@ -14,7 +14,7 @@ use crate::{
     resources::{
         env,
         labels::{Target, jitsi_meta, jitsi_pods, name},
-        object::Object,
+        object::{Object, checksum},
         pod,
         references::SHARD_KEY_VOLUME,
         secrets::{ADMIN_TOKEN_KEY, JitsiSecrets, MESH_KEY_KEY, admin_secret_name, opaque, shard_key_name},
@@ -67,8 +67,8 @@ pub(super) fn services(model: &JitsiModel, proxy: &ProxyModel) -> Vec<Object> {
     ]
 }
 
-pub(super) fn stateful_set(model: &JitsiModel, proxy: &ProxyModel) -> Object {
-    let secrets = vec![
+pub(super) fn stateful_set(model: &JitsiModel, proxy: &ProxyModel, secrets: &JitsiSecrets) -> Object {
+    let volumes = vec![
         (secret_volume("mesh-key", mesh_key_name(model)), vec![pod::mount("mesh-key", "/etc/roompin/mesh")]),
         (
             secret_volume("admin-token", admin_secret_name(&model.name)),
@@ -80,8 +80,12 @@ pub(super) fn stateful_set(model: &JitsiModel, proxy: &ProxyModel) -> Object {
         ),
     ];
 
-    let mut parts = parts(model, PROXY, &config(model, proxy), secrets);
+    let mut parts = parts(model, PROXY, &config(model, proxy), volumes);
     parts.annotations.extend(pod::safe_to_evict("data"));
+    // A proxy reads the token at startup, and would refuse the controller after a change. The checksum is too short to
+    // reveal even a weak token.
+    let token_checksum = checksum(&secrets.admin_token()).chars().take(4).collect();
+    parts.annotations.insert("apps.jit.si/token-checksum".to_owned(), token_checksum);
     // `ctl` finds the admin token through `ROOMPIN_CONFIG`.
     parts.env = vec![env::field("ROOMPIN_ADVERTISE", "status.podIP"), env::value("ROOMPIN_CONFIG", CONFIG_FILE)];
     parts.ports = vec![pod::port("http", HTTP_PORT), pod::port("admin", ADMIN_PORT), pod::port("mesh", MESH_PORT)];

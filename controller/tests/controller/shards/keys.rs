@@ -1,0 +1,26 @@
+//! The keys of a Jitsi reach their users, and change only when an operator changes them.
+
+use kube::ResourceExt;
+use serde_json::json;
+use testkit::MERGE;
+
+use crate::support::TestController;
+
+#[tokio::test(start_paused = true)]
+async fn changed_admin_token_reaches_the_proxies_and_the_controller() {
+    let kit = TestController::sample().await;
+    let first_proxy = async || kit.pods().get_opt("jitsi-sample-proxy-0").await.unwrap()?.uid();
+    let before = kit.eventually("the proxy exists", first_proxy).await;
+
+    kit.conferences.require_token("new");
+    kit.wait_for_condition("ProxyChecksPassed", "Unknown", "403").await;
+    kit.api()
+        .patch("v1/secrets/jitsi-sample-proxy-admin", MERGE, &json!({"stringData": {"token": "new\n"}}))
+        .await
+        .ok();
+    kit.eventually("the proxy has restarted", async || first_proxy().await.is_some_and(|uid| uid != before)).await;
+
+    // The drain of a shard ends only if the controller can read the proxies.
+    kit.patch_sample(json!({"spec": {"timezone": "Asia/Tokyo"}})).await;
+    kit.wait_deleted("jitsi-sample-0").await;
+}
