@@ -226,6 +226,9 @@ pub async fn apply(
 
 /// Deletes the objects that this owner controls and that are not in `keep`. Returns how many were deleted.
 ///
+/// Secrets stay until their owner is deleted. Their values cannot be built again, and pods of an earlier spec or of
+/// another release may still need them.
+///
 /// # Errors
 /// Fails if an object cannot be deleted.
 pub async fn prune(
@@ -235,12 +238,25 @@ pub async fn prune(
     owner_uid: &str,
     keep: &[&Object],
 ) -> Result<usize, Error> {
+    let is_kept =
+        |kind: &str, name: &str| kind == "Secret" || keep.iter().any(|one| one.kind() == kind && one.name() == name);
+    delete_owned(client, leadership, live, owner_uid, is_kept).await
+}
+
+/// Deletes the objects that this owner controls, unless `is_kept` accepts their kind and name. Returns how many were
+/// deleted.
+pub(crate) async fn delete_owned(
+    client: &Client,
+    leadership: &Leadership,
+    live: &LiveObjects,
+    owner_uid: &str,
+    is_kept: impl Fn(&str, &str) -> bool,
+) -> Result<usize, Error> {
     let mut deleted = 0;
     for ((kind, name), object) in &live.objects {
-        let kept = keep.iter().any(|wanted| wanted.kind() == *kind && wanted.name() == name);
         let ours =
             object.owner_references().iter().any(|owner| owner.controller == Some(true) && owner.uid == owner_uid);
-        if kept || !ours || object.metadata.deletion_timestamp.is_some() {
+        if is_kept(kind, name) || !ours || object.metadata.deletion_timestamp.is_some() {
             continue;
         }
 

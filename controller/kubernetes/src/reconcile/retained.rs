@@ -8,7 +8,7 @@ use std::collections::BTreeSet;
 
 use controller_api::{JitsiShard, Phase, SHARD_LABEL, ShardStatus};
 use controller_objects::{
-    build::{self, Kinds, Object},
+    build::{Kinds, Object},
     kinds::shard_kinds,
 };
 use controller_plan::count;
@@ -24,7 +24,7 @@ use crate::{
 
 const REASON: &str = "RecordingsWaiting";
 /// Values of the component label whose objects and pods are kept while a deleted shard holds recordings.
-const RETAINED: [&str; 6] = ["jibri", "sip-jibri", "protection", "env", "secrets", build::passwords::COMPONENT];
+const RETAINED: [&str; 4] = ["jibri", "sip-jibri", "protection", "env"];
 
 /// Returns whether the shard has been deleted and remains only because its recorders hold recordings.
 pub(super) fn is_retained(shard: &JitsiShard) -> bool {

@@ -142,7 +142,7 @@ impl ShardReconciler<'_> {
             return Ok(false);
         };
 
-        apply::prune(&self.context.client, &self.context.leadership, &self.live, uid, &[]).await?;
+        apply::delete_owned(&self.context.client, &self.context.leadership, &self.live, uid, |_, _| false).await?;
         Ok(true)
     }
 

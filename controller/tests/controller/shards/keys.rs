@@ -4,7 +4,7 @@ use kube::ResourceExt;
 use serde_json::json;
 use testkit::MERGE;
 
-use crate::support::TestController;
+use crate::support::{MINUTE, TestController};
 
 #[tokio::test(start_paused = true)]
 async fn changed_admin_token_reaches_the_proxies_and_the_controller() {
@@ -23,4 +23,24 @@ async fn changed_admin_token_reaches_the_proxies_and_the_controller() {
     // The drain of a shard ends only if the controller can read the proxies.
     kit.patch_sample(json!({"spec": {"timezone": "Asia/Tokyo"}})).await;
     kit.wait_deleted("jitsi-sample-0").await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn secrets_of_a_later_release_are_not_pruned() {
+    let kit = TestController::sample().await;
+    let api = kit.api();
+    let names = ["jitsi-sample-shard-key", "jitsi-sample-0-secrets"];
+    for name in names {
+        let known = &api.get(&format!("v1/secrets/{name}")).await.ok()["metadata"];
+        let (labels, owners) = (&known["labels"], &known["ownerReferences"]);
+        let later = json!({"metadata": {"name": format!("{name}-later"), "labels": labels, "ownerReferences": owners}});
+        api.post("v1/secrets", &later).await.ok();
+        api.post("v1/configmaps", &later).await.ok();
+    }
+    tokio::time::sleep(6 * MINUTE).await;
+
+    for name in names {
+        assert_eq!(api.get(&format!("v1/configmaps/{name}-later")).await.code, 404);
+        api.get(&format!("v1/secrets/{name}-later")).await.ok();
+    }
 }

@@ -9,7 +9,7 @@ use controller_objects::{
     resources::secrets::{jigasi_secret_name, shard_key_name},
 };
 use controller_plan::elapsed;
-use k8s_openapi::api::core::v1::{Secret, Service};
+use k8s_openapi::api::core::v1::Service;
 use kube::{ResourceExt, api::ObjectMeta};
 
 use super::reconciler::JitsiReconciler;
@@ -117,10 +117,7 @@ impl JitsiReconciler<'_> {
             self.live.get(kind, name).is_some() && !desired.iter().any(|one| one.kind() == kind && one.name() == name)
         };
 
-        // These Secrets are never pruned, because the Prosody of a draining shard needs them to restart.
-        let secrets = [build::turn_secret_name(jitsi), jigasi_secret_name(jitsi)];
-        let mut in_use = Vec::from(secrets.map(|name| Secret { metadata: named(name), ..Secret::default() }.into()));
-
+        let mut in_use = Vec::new();
         let media = build::name(jitsi, Component::Media);
         let turn = build::name(jitsi, Component::Turn);
         if is_obsolete("Deployment", &media) && self.has_pods(&build::routed_bridges(jitsi)).await? {
