@@ -39,7 +39,6 @@ pub use crate::{
         },
         media_router::objects::routed_bridges,
         shared::JAVA_OPTIONS,
-        turn::{common::CREDENTIALS as TURN_CREDENTIALS_KEY, objects::secret_name as turn_secret_name},
         web::objects::add_replicas as add_web_replicas,
     },
     model::Component,

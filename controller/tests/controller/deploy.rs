@@ -403,7 +403,8 @@ fn proxy_parses_config_built_by_controller() {
         let documents: Vec<Value> = objects.all().iter().map(|object| object.document()).collect();
         for secret in of_kind(&documents, "Secret") {
             let name = secret["metadata"]["name"].as_str().unwrap();
-            let volume = ["admin", "mesh", "shard"].into_iter().find(|volume| name.contains(volume)).unwrap();
+            let volume = ["admin", "mesh", "shard"].into_iter().find(|volume| name.contains(volume));
+            let volume = volume.unwrap_or("unused");
             mount(secret, &directory.path().join(volume));
         }
         let config = of_kind(&documents, "ConfigMap")[0]["data"]["roompin.yaml"].as_str().unwrap();

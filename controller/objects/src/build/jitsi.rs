@@ -16,8 +16,8 @@ use crate::{
 
 /// Builds all objects of a Jitsi except its shards.
 pub fn jitsi(input: JitsiInput<'_>) -> JitsiObjects {
-    let JitsiInput { model, kinds, .. } = input;
-    let mut objects = JitsiObjects::default();
+    let JitsiInput { model, secrets, kinds } = input;
+    let mut objects = JitsiObjects { secrets: vec![secrets.copies(model)], ..JitsiObjects::default() };
 
     for definition in components::ALL {
         let component = definition.descriptor().component;

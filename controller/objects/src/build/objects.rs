@@ -109,7 +109,7 @@ impl ShardObjects {
     }
 }
 
-/// The objects that exist once per Jitsi. If the proxies are disabled, this contains only the shard key and the
+/// The objects that exist once per Jitsi. If the proxies are disabled, this contains only Secrets and the
 /// objects that expose the bridges.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct JitsiObjects {

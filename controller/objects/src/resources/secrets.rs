@@ -3,7 +3,8 @@
 use k8s_openapi::{ByteString, api::core::v1::Secret, apimachinery::pkg::apis::meta::v1::ObjectMeta};
 use rand::{Rng, RngExt};
 
-use super::object::Object;
+use super::{labels::jitsi_meta, object::Object};
+use crate::model::JitsiModel;
 
 /// Name of the Secret entry that holds the mesh key.
 pub const MESH_KEY_KEY: &str = "mesh.key";
@@ -16,6 +17,27 @@ pub(crate) const SHARD_KEY_KEY: &str = "shard.key";
 
 /// Name of the Secret entry, and of the variable, that holds Jigasi's XMPP password.
 pub(crate) const JIGASI_PASSWORD_KEY: &str = "JIGASI_XMPP_PASSWORD";
+
+/// Name of the Secret entry, and of the variable, that holds the secret from which TURN credentials are derived.
+pub(crate) const TURN_CREDENTIALS_KEY: &str = "TURN_CREDENTIALS";
+
+/// Returns the names of the Secrets whose values would be lost if they were overlooked. All others have a copy.
+pub fn jitsi_secret_names(jitsi: &str) -> [String; 4] {
+    [copies_name(jitsi), mesh_key_name(jitsi), admin_secret_name(jitsi), shard_key_name(jitsi)]
+}
+
+fn copies_name(jitsi: &str) -> String {
+    format!("{jitsi}-key-copies")
+}
+
+pub(crate) fn mesh_key_name(jitsi: &str) -> String {
+    format!("{jitsi}-proxy-mesh-key")
+}
+
+/// Returns the name of the Secret with the TURN credentials, which is generated unless the spec has `existingSecret`.
+pub(crate) fn turn_secret_name(jitsi: &str) -> String {
+    format!("{jitsi}-turn-credentials")
+}
 
 /// Returns the name of the Secret with the password that Jigasi uses on all shards.
 pub fn jigasi_secret_name(jitsi: &str) -> String {
@@ -51,41 +73,35 @@ impl std::fmt::Debug for JitsiSecrets {
 impl JitsiSecrets {
     /// Generates the secrets of a new Jitsi.
     pub fn generate(rng: &mut impl Rng) -> Self {
-        Self::keep_or_generate(None, None, rng)
+        Self::keep_or_generate("", |_| None, rng)
     }
 
-    /// Keeps the values in the Secrets `NAME-proxy-mesh-key` and `NAME-proxy-admin`, and generates the missing ones.
-    pub fn keep_or_generate(mesh_key: Option<&Secret>, admin: Option<&Secret>, rng: &mut impl Rng) -> Self {
-        let mesh_key = keep_or_else(mesh_key, MESH_KEY_KEY, || hex(rng));
-        // Values that are derived from the mesh key come out the same if their Secret is deleted and created again, so
-        // they still match the values in the running pods.
-        let derive = |purpose| blake3::Hash::from(blake3::derive_key(purpose, mesh_key.as_bytes())).to_string();
+    /// Keeps the values of the existing Secrets, which `find` returns by name, and generates the missing ones.
+    pub fn keep_or_generate(jitsi: &str, find: impl Fn(&str) -> Option<Secret>, rng: &mut impl Rng) -> Self {
+        let [copies, mesh, admin, shard] = jitsi_secret_names(jitsi).map(|name| find(&name));
+        let (turn, jigasi) = (find(&turn_secret_name(jitsi)), find(&jigasi_secret_name(jitsi)));
+        let own_or_copy = |own: &Option<Secret>, key| entry(own.as_ref(), key).or_else(|| entry(copies.as_ref(), key));
 
         Self {
-            admin_token: keep_or_else(admin, ADMIN_TOKEN_KEY, || password(rng)),
-            shard_key: derive("roompin shard key"),
-            turn_credentials: derive("roompin TURN secret"),
-            jigasi_password: derive("roompin Jigasi password"),
-            mesh_key,
+            mesh_key: keep_or_else(mesh.as_ref(), MESH_KEY_KEY, || hex(rng)),
+            admin_token: keep_or_else(admin.as_ref(), ADMIN_TOKEN_KEY, || password(rng)),
+            shard_key: keep_or_else(shard.as_ref(), SHARD_KEY_KEY, || hex(rng)),
+            turn_credentials: own_or_copy(&turn, TURN_CREDENTIALS_KEY).unwrap_or_else(|| hex(rng)),
+            jigasi_password: own_or_copy(&jigasi, JIGASI_PASSWORD_KEY).unwrap_or_else(|| hex(rng)),
         }
     }
 
-    /// Keeps the TURN secret that `existing` holds in its entry `key`, if there is one.
-    #[doc(hidden)]
-    pub fn keep_turn_credentials(self, existing: Option<&Secret>, key: &str) -> Self {
-        Self { turn_credentials: keep_or_else(existing, key, || self.turn_credentials), ..self }
-    }
+    /// Returns the Secret with copies of the values that running pods cannot change. No pod mounts it. If the Secret of
+    /// such a value is deleted, the value is restored from its copy.
+    pub(crate) fn copies(&self, model: &JitsiModel) -> Object {
+        // With a weak reference, the Secret survives a controller that prunes the Secrets that it does not know.
+        let owner_references = Some(vec![model.owner.weak_reference()]);
+        let metadata = ObjectMeta { owner_references, ..jitsi_meta(model, copies_name(&model.name), "key-copies") };
 
-    /// Keeps the shard key that `existing` holds, if there is one.
-    #[doc(hidden)]
-    pub fn keep_shard_key(self, existing: Option<&Secret>) -> Self {
-        Self { shard_key: keep_or_else(existing, SHARD_KEY_KEY, || self.shard_key), ..self }
-    }
-
-    /// Keeps the Jigasi password that `existing` holds, if there is one.
-    #[doc(hidden)]
-    pub fn keep_jigasi_password(self, existing: Option<&Secret>) -> Self {
-        Self { jigasi_password: keep_or_else(existing, JIGASI_PASSWORD_KEY, || self.jigasi_password), ..self }
+        opaque(
+            metadata,
+            [(TURN_CREDENTIALS_KEY, self.turn_credentials()), (JIGASI_PASSWORD_KEY, self.jigasi_password())],
+        )
     }
 
     /// Returns the bearer token for the proxies' admin API.
@@ -121,14 +137,15 @@ impl JitsiSecrets {
     }
 }
 
-/// Returns the existing value of `key`, or generates one. An empty value counts as missing, because Prosody does not
-/// start with it.
+/// Returns the value of `key`. An empty value counts as missing, because Prosody does not start with it.
+fn entry(secret: Option<&Secret>, key: &str) -> Option<String> {
+    let bytes = secret?.data.as_ref()?.get(key)?;
+    String::from_utf8(bytes.0.clone()).ok().filter(|value| !value.is_empty())
+}
+
+/// Returns the existing value of `key`, or generates one.
 pub(crate) fn keep_or_else(existing: Option<&Secret>, key: &str, generate: impl FnOnce() -> String) -> String {
-    existing
-        .and_then(|secret| secret.data.as_ref()?.get(key))
-        .and_then(|bytes| String::from_utf8(bytes.0.clone()).ok())
-        .filter(|value| !value.is_empty())
-        .unwrap_or_else(generate)
+    entry(existing, key).unwrap_or_else(generate)
 }
 
 /// Generates 32 letters and digits. They have 190 bits of entropy and need no quoting in a shell or configuration file.

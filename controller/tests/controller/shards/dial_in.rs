@@ -18,7 +18,7 @@ async fn jigasi_password_is_kept_while_an_old_shard_needs_it() {
         "http://jitsi-sample-proxy{subdomain}/http-bind?room={roomName}&roompin=gateway"
     );
 
-    // A restored Secret can have another password than the one that the controller would derive.
+    // A restored Secret can have another password than the generated one.
     let restored = kit.api().patch(path, MERGE, &json!({"stringData": {"JIGASI_XMPP_PASSWORD": "old"}})).await.ok();
     tokio::time::sleep(6 * MINUTE).await;
 

@@ -4,7 +4,7 @@ use controller_api::{JITSI_LABEL, Jitsi, JitsiShard, JitsiShardSpec, SHARD_LABEL
 use controller_objects::{
     build::{self, signalling_revision},
     checks::limit_range,
-    resources::secrets::{jigasi_secret_name, shard_key_name},
+    resources::secrets::jitsi_secret_names,
     validate::{self, JitsiModel, ShardModel},
 };
 use controller_plan::verdict::ProxyViews;
@@ -60,11 +60,7 @@ impl<'a> JitsiReconciler<'a> {
             .await?
             .trimmed();
 
-        let turn = model.sample.turn_server.as_ref().map(|_| build::turn_secret_name(&model.name));
-        let jigasi = model.sample.gateways.as_ref().map(|_| jigasi_secret_name(&model.name));
-        let of_proxies = ["mesh-key", "admin"].map(|suffix| format!("{}-proxy-{suffix}", model.name));
-        let names = of_proxies.into_iter().chain([shard_key_name(&model.name)]).chain(turn).chain(jigasi);
-        let secrets: Vec<_> = names.map(|name| (GroupVersionKind::gvk("", "v1", "Secret"), name)).collect();
+        let secrets = jitsi_secret_names(&model.name).map(|name| (GroupVersionKind::gvk("", "v1", "Secret"), name));
         live.look_for(&context.client, &model.namespace, &secrets).await?;
         live.retain_own(&model.owner);
         context.fleet.refusals.find_refused_pods(&context.client, &mut live, context.now()).await;

@@ -4,10 +4,7 @@
 use std::time::Duration;
 
 use controller_api::{ExposureType, JITSI_LABEL};
-use controller_objects::{
-    build::{self, Component, JitsiInput, JitsiObjects, JitsiSecrets, Object},
-    resources::secrets::{jigasi_secret_name, shard_key_name},
-};
+use controller_objects::build::{self, Component, JitsiInput, JitsiObjects, JitsiSecrets, Object};
 use controller_plan::elapsed;
 use k8s_openapi::api::core::v1::Service;
 use kube::{ResourceExt, api::ObjectMeta};
@@ -34,19 +31,8 @@ pub(super) struct MissingEntrance {
 
 impl JitsiReconciler<'_> {
     pub(super) fn shared_objects(&self) -> JitsiObjects {
-        let secret = |suffix: &str| self.live.typed("Secret", &format!("{}-proxy-{suffix}", self.model.name));
-        let turn_secret = self.live.typed("Secret", &build::turn_secret_name(&self.model.name));
-        let shard_key = self.live.typed("Secret", &shard_key_name(&self.model.name));
-        let jigasi_secret = self.live.typed("Secret", &jigasi_secret_name(&self.model.name));
-
-        let secrets = JitsiSecrets::keep_or_generate(
-            secret("mesh-key").as_ref(),
-            secret("admin").as_ref(),
-            &mut common::random::generator(),
-        )
-        .keep_shard_key(shard_key.as_ref())
-        .keep_jigasi_password(jigasi_secret.as_ref())
-        .keep_turn_credentials(turn_secret.as_ref(), build::TURN_CREDENTIALS_KEY);
+        let find = |name: &str| self.live.typed("Secret", name);
+        let secrets = JitsiSecrets::keep_or_generate(&self.model.name, find, &mut common::random::generator());
 
         let mut objects = build::jitsi(JitsiInput { model: &self.model, secrets: &secrets, kinds: self.kinds });
         build::passwords::accept_earlier_turn_secrets(&mut objects.routers, &self.model, self.own_shards());

@@ -33,7 +33,7 @@ Deployment: jicofo web"
     assert_eq!(
         names("jitsi-sample-", edge.all()),
         "
-Secret: proxy-mesh-key proxy-admin shard-key
+Secret: key-copies proxy-mesh-key proxy-admin shard-key
 ServiceAccount: proxy
 Role: proxy
 RoleBinding: proxy
@@ -44,7 +44,7 @@ PodDisruptionBudget: proxy
 StatefulSet: proxy"
     );
     let none = from_spec(&json!({"domain": "m.org", "proxy": {"enabled": false}}));
-    assert_eq!(names("meet-", build_jitsi(&jitsi_model(&none)).all()), "\nSecret: shard-key");
+    assert_eq!(names("meet-", build_jitsi(&jitsi_model(&none)).all()), "\nSecret: key-copies shard-key");
 }
 
 #[test]
@@ -119,8 +119,9 @@ fn passwords_are_generated_once() {
     let jitsi = jitsi_model(&sample());
     let generated = JitsiSecrets::generate(&mut rng);
     let built = super::jitsi(JitsiInput { model: &jitsi, secrets: &generated, kinds: ALL_KINDS }).secrets;
-    let [Object::Secret(key), Object::Secret(token), _] = built.as_slice() else { panic!() };
-    assert_eq!(JitsiSecrets::keep_or_generate(Some(key), Some(token), &mut rng), generated);
+    let find = |name: &str| serde_json::from_value(built.iter().find(|one| one.name() == name)?.document()).ok();
+    assert_eq!(JitsiSecrets::keep_or_generate(&jitsi.name, find, &mut rng), generated);
+    let Object::Secret(key) = &built[1] else { panic!() };
     let hex = &key.data.as_ref().unwrap()["mesh.key"].0;
     assert!(hex.len() == 64 && hex.iter().all(u8::is_ascii_hexdigit), "the proxy expects 32 bytes in hex");
     assert!(generated.admin_token().len() >= 16);

@@ -17,7 +17,9 @@ use crate::{
         object::{Object, checksum},
         pod,
         references::SHARD_KEY_VOLUME,
-        secrets::{ADMIN_TOKEN_KEY, JitsiSecrets, MESH_KEY_KEY, admin_secret_name, opaque, shard_key_name},
+        secrets::{
+            ADMIN_TOKEN_KEY, JitsiSecrets, MESH_KEY_KEY, admin_secret_name, mesh_key_name, opaque, shard_key_name,
+        },
         service::service_port,
         workload,
     },
@@ -69,7 +71,7 @@ pub(super) fn services(model: &JitsiModel, proxy: &ProxyModel) -> Vec<Object> {
 
 pub(super) fn stateful_set(model: &JitsiModel, proxy: &ProxyModel, secrets: &JitsiSecrets) -> Object {
     let volumes = vec![
-        (secret_volume("mesh-key", mesh_key_name(model)), vec![pod::mount("mesh-key", "/etc/roompin/mesh")]),
+        (secret_volume("mesh-key", mesh_key_name(&model.name)), vec![pod::mount("mesh-key", "/etc/roompin/mesh")]),
         (
             secret_volume("admin-token", admin_secret_name(&model.name)),
             vec![pod::mount("admin-token", "/etc/roompin/admin")],
@@ -102,15 +104,11 @@ pub(super) fn stateful_set(model: &JitsiModel, proxy: &ProxyModel, secrets: &Jit
     workload::stateful_set(Target::in_jitsi(model, PROXY), spec)
 }
 
-fn mesh_key_name(model: &JitsiModel) -> String {
-    format!("{}-proxy-mesh-key", model.name)
-}
-
 /// Returns the Secrets with the mesh key and the admin token.
 pub(super) fn secrets(model: &JitsiModel, secrets: &JitsiSecrets) -> Vec<Object> {
     let metadata = |name| jitsi_meta(model, name, PROXY.as_str());
     vec![
-        opaque(metadata(mesh_key_name(model)), [(MESH_KEY_KEY, secrets.mesh_key())]),
+        opaque(metadata(mesh_key_name(&model.name)), [(MESH_KEY_KEY, secrets.mesh_key())]),
         opaque(metadata(admin_secret_name(&model.name)), [(ADMIN_TOKEN_KEY, secrets.admin_token())]),
     ]
 }

@@ -11,21 +11,16 @@ use crate::{
     resources::{
         labels::{jitsi_meta, jitsi_pods, name},
         object::Object,
-        secrets::{JitsiSecrets, opaque},
+        secrets::{JitsiSecrets, opaque, turn_secret_name},
         service::service_port,
     },
 };
 
 const TURN: Component = Component::Turn;
 
-/// Returns the name of the Secret with the TURN credentials, which is generated unless the spec has `existingSecret`.
-pub fn secret_name(jitsi: &str) -> String {
-    format!("{}-credentials", name(jitsi, TURN))
-}
-
 pub(super) fn all(model: &JitsiModel, secrets: &JitsiSecrets) -> Vec<Object> {
     let Some(server) = &model.sample.turn_server else { return Vec::new() };
-    let metadata = jitsi_meta(model, secret_name(&model.name), TURN.as_str());
+    let metadata = jitsi_meta(model, turn_secret_name(&model.name), TURN.as_str());
     let secret = model.sample.secret_is_ours.then(|| opaque(metadata, [(CREDENTIALS, secrets.turn_credentials())]));
     secret.into_iter().chain([service(model, server)]).collect()
 }

@@ -3,7 +3,7 @@
 use controller_api::ShardTemplate;
 use k8s_openapi::api::core::v1::SecretKeySelector;
 
-use super::{common::CREDENTIALS, objects::secret_name};
+use super::common::CREDENTIALS;
 use crate::{
     checks::{
         dependency::{self, Dependency},
@@ -12,6 +12,7 @@ use crate::{
     },
     components::shared::ADVERTISED,
     model::{ShardModel, TurnServerModel},
+    resources::secrets::turn_secret_name,
 };
 
 const DEFAULT_IMAGE: &str = "docker.io/coturn/coturn:4.17.0-r0";
@@ -61,7 +62,7 @@ pub(super) fn settings(spec: &ShardTemplate, model: &mut ShardModel, problems: &
         "requires 'type: LoadBalancer'; set that or remove this field",
     );
 
-    let generated = || secret_name(model.jitsi.as_deref().unwrap_or_default());
+    let generated = || turn_secret_name(model.jitsi.as_deref().unwrap_or_default());
     let credentials = SecretKeySelector {
         name: spec.existing_secret.as_ref().map_or_else(generated, ToString::to_string),
         key: CREDENTIALS.to_owned(),
