@@ -349,7 +349,7 @@ async fn helm_generates_mesh_key_once_and_only_with_cluster_access() {
     let cluster = ControlPlane::start(&[]);
     // As with `helm install --create-namespace`, the release's namespace does not exist yet.
     let first = render_proxy(&cluster);
-    assert_eq!(of_kind(&first, "Secret").len(), 2);
+    assert_eq!(of_kind(&first, "Secret").len(), 3);
     let client = cluster.client().await;
     let namespace = json!({"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": "jitsi"}});
     apply(&client, &namespace, "jitsi", ApplyMode::Persist).await.unwrap();
@@ -363,17 +363,60 @@ async fn helm_generates_mesh_key_once_and_only_with_cluster_access() {
     let offline_case = |name, values| Case { case: name, name: "front", values: json!({"proxy": values}) };
     let chart = helm(&[
         offline_case("nothing", json!({"enabled": true})),
+        offline_case("one", json!({"enabled": true, "existingSecret": "keys"})),
         offline_case("mesh", json!({"enabled": true, "existingMeshKeySecret": "mesh"})),
         offline_case(
             "both",
             json!({"enabled": true, "existingMeshKeySecret": "mesh", "existingAdminTokenSecret": "admin"}),
         ),
     ]);
-    for (case, missing) in [("nothing", "proxy.existingMeshKeySecret"), ("mesh", "proxy.existingAdminTokenSecret")] {
+    for case in ["nothing", "mesh"] {
         let error = chart.cases[case]["error"].as_str().unwrap();
-        assert!(error.contains(&format!("{missing} is missing")), "{error}");
+        assert!(error.contains("proxy.existingSecret is missing"), "{error}");
     }
-    assert!(of_kind(&chart.objects("both"), "Secret").is_empty());
+    for (case, has_room_key) in [("both", false), ("one", true)] {
+        assert!(of_kind(&chart.objects(case), "Secret").is_empty());
+        assert_eq!(names_room_key(&chart.objects(case)), has_room_key, "{case}");
+    }
+}
+
+fn names_room_key(objects: &[Value]) -> bool {
+    of_kind(objects, "ConfigMap")[0].to_string().contains("room.key")
+}
+
+#[tokio::test]
+async fn helm_upgrade_keeps_the_room_key_with_which_the_site_runs() {
+    let cluster = ControlPlane::start(&[]);
+    let client = cluster.client().await;
+    let store = async |object: &Value| apply(&client, object, "jitsi", ApplyMode::Persist).await.unwrap();
+    store(&json!({"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": "jitsi"}})).await;
+    store(&json!({"apiVersion": "v1", "kind": "ServiceAccount", "metadata": {"name": "default"}})).await;
+
+    let new = render_proxy(&cluster);
+    let values = json!({"proxy": {"enabled": true, "existingMeshKeySecret": "a", "existingAdminTokenSecret": "b"}});
+    let earlier = helm(&[Case { case: "earlier", name: "front", values }]).objects("earlier");
+    assert!(names_room_key(&new));
+
+    // Each kind of object is better evidence than the one before it.
+    store(of_kind(&earlier, "ConfigMap")[0]).await;
+    assert!(!names_room_key(&render_proxy(&cluster)), "an existing site got a key");
+
+    let mut set = of_kind(&new, "StatefulSet")[0].clone();
+    set["spec"]["replicas"] = json!(0);
+    store(&set).await;
+    let case = Case { case: "proxy", name: "front", values: json!({"proxy": {"enabled": true}}) };
+    let error = helm_in(&[case], Some(cluster.kubeconfig())).cases["proxy"]["error"].to_string();
+    assert!(error.contains("front-proxy-room-key is missing"), "{error}");
+
+    for secret in of_kind(&new, "Secret") {
+        store(secret).await;
+    }
+    assert_eq!(render_proxy(&cluster), new);
+
+    let mut pod = of_kind(&earlier, "StatefulSet")[0]["spec"]["template"]["spec"].clone();
+    pod["serviceAccountName"] = json!("default");
+    store(&json!({"apiVersion": "v1", "kind": "Pod", "metadata": {"name": "front-proxy-0"}, "spec": pod})).await;
+    assert!(!names_room_key(&render_proxy(&cluster)), "the running pods have the built-in key");
 }
 
 #[test]
@@ -383,6 +426,7 @@ fn proxy_parses_config_rendered_by_helm() {
     for secret in of_kind(&objects, "Secret") {
         mount(secret, &directory.path().join("secrets"));
     }
+    fs::rename(directory.path().join("secrets/room.key"), directory.path().join("secrets/generated-room.key")).unwrap();
     let config = of_kind(&objects, "ConfigMap")[0]["data"]["roompin.yaml"].as_str().unwrap();
     parse(config, directory.path());
 }

@@ -125,13 +125,16 @@ proxy:
   # `app.kubernetes.io/component=web` is treated as a shard. To let browsers rejoin without a reload when their shard
   # fails, set `{jitsi: {domain: meet.example.org}, tunnels: {rejoin: true}}`.
   config: {}
-  # Name of an existing Secret that contains the mesh key in `mesh.key`. The replicas use the mesh key to authenticate
-  # each other. If empty, `helm install` generates a key, which is preserved across upgrades. Required if the chart is
+  # Name of an existing Secret with the mesh key in `mesh.key`, the secret for room keys in `room.key` and the admin API
+  # token in `token`. If empty, `helm install` generates them, and upgrades preserve them. Required if the chart is
   # rendered without access to the cluster, as with Argo CD or `helm template`. To create the Secret, run
-  # `openssl rand 32 > mesh.key` and `kubectl create secret generic roompin-mesh --from-file=mesh.key`.
+  # `for key in mesh.key room.key token; do openssl rand -hex 32 > $key; done` and
+  # `kubectl create secret generic roompin-keys --from-file=mesh.key,room.key,token`.
+  existingSecret: ""
+  # Name of an existing Secret that contains only the mesh key, in `mesh.key`. This value and the next are for sites
+  # that already run with them, and keep their room key. A new site uses `existingSecret`.
   existingMeshKeySecret: ""
-  # Name of an existing Secret whose `token` key contains the admin API token. If empty, `helm install` generates a
-  # token, which is preserved across upgrades. Required if the chart is rendered without access to the cluster.
+  # Name of an existing Secret that contains only the admin API token, in `token`.
   existingAdminTokenSecret: ""
   # Name of an existing Secret whose `shard.key` entry contains the shard module's keys, one on each line. If set, the
   # chart also sets `shard_module.key_file`. See docs/moving-rooms.md.

@@ -63,7 +63,8 @@ impl Definition for Proxy {
 
         let mut all = objects::secrets(model, input.secrets);
         all.extend(common::access(model, Component::Proxy, WATCHED));
-        all.push(common::config_map(model, Component::Proxy, &config::config(model, &edge.proxy)));
+        let config = config::config(model, &edge.proxy, input.secrets.room_key_entry().is_some());
+        all.push(common::config_map(model, Component::Proxy, &config));
         all.extend(objects::services(model, &edge.proxy));
         all.push(objects::stateful_set(model, &edge.proxy, input.secrets));
         all.extend(routes::all(model, edge, input.kinds));

@@ -9,6 +9,12 @@ use crate::model::JitsiModel;
 /// Name of the Secret entry that holds the mesh key.
 pub const MESH_KEY_KEY: &str = "mesh.key";
 
+/// Name of the entry, in the mesh key's Secret, that holds the secret with which room names are hashed.
+pub(crate) const ROOM_KEY_KEY: &str = "room.key";
+
+/// Annotation on the proxies that use the generated room key. The proxies of an older site have the built-in key.
+pub(crate) const ROOM_KEY_ANNOTATION: &str = "apps.jit.si/room-key";
+
 /// Name of the Secret entry that holds the admin token.
 pub const ADMIN_TOKEN_KEY: &str = "token";
 
@@ -54,10 +60,11 @@ pub fn admin_secret_name(jitsi: &str) -> String {
     format!("{jitsi}-proxy-admin")
 }
 
-/// Mesh key, admin token, shard key, TURN secret and Jigasi password of one Jitsi.
+/// Mesh key, room key, admin token, shard key, TURN secret and Jigasi password of one Jitsi.
 #[derive(Clone, PartialEq, Eq)]
 pub struct JitsiSecrets {
     mesh_key: String,
+    room_key: Option<String>,
     admin_token: String,
     shard_key: String,
     turn_credentials: String,
@@ -73,16 +80,31 @@ impl std::fmt::Debug for JitsiSecrets {
 impl JitsiSecrets {
     /// Generates the secrets of a new Jitsi.
     pub fn generate(rng: &mut impl Rng) -> Self {
-        Self::keep_or_generate("", |_| None, rng)
+        Self::keep_or_generate("", |_| None, None, rng)
     }
 
     /// Keeps the values of the existing Secrets, which `find` returns by name, and generates the missing ones.
-    pub fn keep_or_generate(jitsi: &str, find: impl Fn(&str) -> Option<Secret>, rng: &mut impl Rng) -> Self {
+    ///
+    /// `proxy` is the metadata of a serving proxy or, if there is none, of the proxies' pod template. Another room key
+    /// would discard the pins, so a site gets one only if it has neither proxies nor their Secrets.
+    pub fn keep_or_generate(
+        jitsi: &str,
+        find: impl Fn(&str) -> Option<Secret>,
+        proxy: Option<&ObjectMeta>,
+        rng: &mut impl Rng,
+    ) -> Self {
         let [copies, mesh, admin, shard] = jitsi_secret_names(jitsi).map(|name| find(&name));
         let (turn, jigasi) = (find(&turn_secret_name(jitsi)), find(&jigasi_secret_name(jitsi)));
         let own_or_copy = |own: &Option<Secret>, key| entry(own.as_ref(), key).or_else(|| entry(copies.as_ref(), key));
 
+        let room_key = own_or_copy(&mesh, ROOM_KEY_KEY);
+        let has_room_key = match proxy {
+            Some(proxy) => proxy.annotations.as_ref().is_some_and(|all| all.contains_key(ROOM_KEY_ANNOTATION)),
+            None => room_key.is_some() || (mesh.is_none() && admin.is_none()),
+        };
+
         Self {
+            room_key: has_room_key.then(|| room_key.unwrap_or_else(|| hex(rng))),
             mesh_key: keep_or_else(mesh.as_ref(), MESH_KEY_KEY, || hex(rng)),
             admin_token: keep_or_else(admin.as_ref(), ADMIN_TOKEN_KEY, || password(rng)),
             shard_key: keep_or_else(shard.as_ref(), SHARD_KEY_KEY, || hex(rng)),
@@ -98,10 +120,8 @@ impl JitsiSecrets {
         let owner_references = Some(vec![model.owner.weak_reference()]);
         let metadata = ObjectMeta { owner_references, ..jitsi_meta(model, copies_name(&model.name), "key-copies") };
 
-        opaque(
-            metadata,
-            [(TURN_CREDENTIALS_KEY, self.turn_credentials()), (JIGASI_PASSWORD_KEY, self.jigasi_password())],
-        )
+        let entries = [(TURN_CREDENTIALS_KEY, self.turn_credentials()), (JIGASI_PASSWORD_KEY, self.jigasi_password())];
+        opaque(metadata, entries.into_iter().chain(self.room_key_entry()))
     }
 
     /// Returns the bearer token for the proxies' admin API.
@@ -111,6 +131,11 @@ impl JitsiSecrets {
 
     pub(crate) fn mesh_key(&self) -> &str {
         &self.mesh_key
+    }
+
+    /// Returns the Secret entry with the room key, unless the site has the built-in key.
+    pub(crate) fn room_key_entry(&self) -> Option<(&'static str, &str)> {
+        Some((ROOM_KEY_KEY, self.room_key.as_deref()?))
     }
 
     pub(crate) fn shard_key(&self) -> &str {
@@ -129,6 +154,7 @@ impl JitsiSecrets {
     pub(crate) fn empty() -> Self {
         Self {
             mesh_key: String::new(),
+            room_key: None,
             admin_token: String::new(),
             shard_key: String::new(),
             turn_credentials: String::new(),

@@ -38,20 +38,46 @@ app.kubernetes.io/component: {{ .component }}
 {{- end -}}
 
 {{/*
-Returns the base64 value of a key in one of the release's Secrets: the existing value, or else NEW. Call with
-(dict "root" . "secret" NAME "key" KEY "new" NEW "setting" VALUE).
+Returns "true" if the chart is rendered with access to the cluster, unlike with `helm template` or Argo CD. Looks up the
+default ServiceAccount or, if the release's namespace does not exist yet, the namespace "default".
+*/}}
+{{- define "roompin.hasCluster" -}}
+{{- if or (lookup "v1" "ServiceAccount" .Release.Namespace "default") (lookup "v1" "Namespace" "" "default") }}true{{ end -}}
+{{- end -}}
 
-Fails without access to the cluster (helm template, Argo CD), because each rendering would generate a different value,
-and new pods could not authenticate to old ones. Access is detected by looking up the default ServiceAccount or, if the
-release's namespace does not exist yet, the namespace "default".
+{{/*
+Returns the base64 value of a key in one of the release's Secrets: the existing value, or else NEW. Call with
+(dict "root" . "secret" NAME "key" KEY "new" NEW).
+
+Fails without access to the cluster, because each rendering would generate a different value, and new pods could not
+authenticate to old ones.
 */}}
 {{- define "roompin.kept" -}}
-{{- $namespace := .root.Release.Namespace -}}
-{{- $old := lookup "v1" "Secret" $namespace .secret -}}
-{{- if not (or $old (lookup "v1" "ServiceAccount" $namespace "default") (lookup "v1" "Namespace" "" "default")) -}}
-{{- fail (printf "%s is missing: without access to the cluster, each rendering would generate a different %s. Create a Secret with that key, and set this value to its name" .setting .key) -}}
+{{- $old := lookup "v1" "Secret" .root.Release.Namespace .secret -}}
+{{- if not (or $old (include "roompin.hasCluster" .root)) -}}
+{{- fail "proxy.existingSecret is missing: without access to the cluster, each rendering would generate different keys. Create a Secret with mesh.key, room.key and token, and set this value to its name" -}}
 {{- end -}}
 {{- dig "data" .key .new $old -}}
+{{- end -}}
+
+{{/*
+Returns "true" if the chart generates the proxies' room key. Another key would discard the pins, so the site keeps what
+it runs with. The first pod shows that best, because a rollout replaces it last. Only a site without pods, StatefulSet
+and configuration is new. Without access to the cluster, no site is known to be new.
+*/}}
+{{- define "roompin.generatesRoomKey" -}}
+{{- $name := printf "%s-proxy" (include "roompin.name" .) -}}
+{{- $namespace := .Release.Namespace -}}
+{{- $workload := lookup "v1" "Pod" $namespace (printf "%s-0" $name) | default (lookup "apps/v1" "StatefulSet" $namespace $name) -}}
+{{- $site := $workload.spec | default (lookup "v1" "ConfigMap" $namespace $name).data -}}
+{{- if not $site -}}
+{{- include "roompin.hasCluster" . -}}
+{{- else if contains "generated-room.key" (toJson $site) -}}
+{{- if and $workload (not (lookup "v1" "Secret" $namespace (printf "%s-room-key" $name))) -}}
+{{- fail (printf "The Secret %s-room-key is missing, and a new key would discard the pins. Restore it, or run `kubectl delete statefulset %s --cascade=foreground` while no meeting is running" $name $name) -}}
+{{- end -}}
+true
+{{- end -}}
 {{- end -}}
 
 {{/* Returns a `logLevel` value as text. Helm reads an unquoted `off` as false. */}}

@@ -13,6 +13,16 @@
 {{- $_ := set $forced "shard_module" (dict "key_file" "/etc/roompin/secrets/shard.key") }}
 {{- end }}
 {{- $default := dict "log" (dict "format" "json") }}
+{{- $generatesRoomKey := false }}
+{{- if $p.existingSecret }}
+{{- if or $p.existingMeshKeySecret $p.existingAdminTokenSecret }}
+{{- fail "proxy.existingSecret replaces proxy.existingMeshKeySecret and proxy.existingAdminTokenSecret: set only one kind" }}
+{{- end }}
+{{- $_ := set $default "rooms" (dict "key_file" "/etc/roompin/secrets/room.key") }}
+{{- else if include "roompin.generatesRoomKey" . }}
+{{- $generatesRoomKey = true }}
+{{- $_ := set $default "rooms" (dict "key_file" "/etc/roompin/secrets/generated-room.key") }}
+{{- end }}
 {{- /* This default is not in values.yaml, because Helm would merge it with the sources that the user sets. */}}
 {{- $shards := $p.config.shards | default dict }}
 {{- if not (or $shards.static $shards.dns $shards.kubernetes) }}
@@ -55,7 +65,7 @@ metadata:
 data:
   roompin.yaml: |
     {{- toYaml $config | nindent 4 }}
-{{- if not $p.existingMeshKeySecret }}
+{{- if not (or $p.existingSecret $p.existingMeshKeySecret) }}
 ---
 apiVersion: v1
 kind: Secret
@@ -64,9 +74,9 @@ metadata:
   labels: {{- include "roompin.labels" $labels | nindent 4 }}
 data:
   mesh.key: {{ include "roompin.kept" (dict "root" $ "secret" (printf "%s-mesh-key" $name) "key" "mesh.key"
-                "new" (randBytes 32 | b64enc) "setting" "proxy.existingMeshKeySecret") }}
+                "new" (randBytes 32 | b64enc)) }}
 {{- end }}
-{{- if not $p.existingAdminTokenSecret }}
+{{- if not (or $p.existingSecret $p.existingAdminTokenSecret) }}
 ---
 apiVersion: v1
 kind: Secret
@@ -75,7 +85,21 @@ metadata:
   labels: {{- include "roompin.labels" $labels | nindent 4 }}
 data:
   token: {{ include "roompin.kept" (dict "root" $ "secret" (printf "%s-admin" $name) "key" "token"
-             "new" (randAlphaNum 48 | b64enc) "setting" "proxy.existingAdminTokenSecret") }}
+             "new" (randAlphaNum 48 | b64enc)) }}
+{{- end }}
+{{- if $generatesRoomKey }}
+---
+apiVersion: v1
+kind: Secret
+metadata:
+  name: {{ $name }}-room-key
+  labels: {{- include "roompin.labels" $labels | nindent 4 }}
+  annotations:
+    # Running pods need the key even after a change to a chart that does not know it.
+    helm.sh/resource-policy: keep
+data:
+  room.key: {{ include "roompin.kept" (dict "root" $ "secret" (printf "%s-room-key" $name) "key" "room.key"
+                "new" (randAlphaNum 48 | b64enc)) }}
 {{- end }}
 ---
 apiVersion: apps/v1
@@ -144,8 +168,17 @@ spec:
             # Mode 0440 in decimal, because YAML 1.2 does not treat a leading zero as octal.
             defaultMode: 288
             sources:
+              {{- if $p.existingSecret }}
+              - secret:
+                  name: {{ $p.existingSecret | quote }}
+                  items: [{key: mesh.key, path: mesh.key}, {key: room.key, path: room.key}, {key: token, path: token}]
+              {{- else }}
               - secret: {name: {{ $p.existingMeshKeySecret | default (printf "%s-mesh-key" $name) | quote }}}
               - secret: {name: {{ $p.existingAdminTokenSecret | default (printf "%s-admin" $name) | quote }}}
+              {{- end }}
+              {{- if $generatesRoomKey }}
+              - secret: {name: {{ $name }}-room-key, items: [{key: room.key, path: generated-room.key}]}
+              {{- end }}
               {{- with $p.existingShardKeySecret }}
               - secret: {name: {{ . | quote }}, items: [{key: shard.key, path: shard.key}]}
               {{- end }}

@@ -40,6 +40,7 @@ pub(super) struct JitsiReconciler<'a> {
     pub(super) reserved_names: Vec<String>,
     /// What the proxies report, or `None` if the Jitsi has no proxies or no shards.
     pub(super) proxies: Option<ProxyViews>,
+    pub(super) proxy_pods: Vec<Pod>,
     /// The recorders of all shards, including deleted ones.
     pub(super) recorders: Vec<Pod>,
     /// The `ShardsShareNode` condition, if it is true.
@@ -76,6 +77,7 @@ impl<'a> JitsiReconciler<'a> {
             }
         }
 
+        let proxy_pods = observe::proxy_pods(&context.client, &model.namespace, &model.name).await?;
         let has_proxies = model.edge.as_ref().is_some_and(|edge| edge.proxy.replicas > 0);
         let mut proxies = None;
         if has_proxies && (model.shards > 0 || model.autoscaling.is_some()) {
@@ -98,6 +100,7 @@ impl<'a> JitsiReconciler<'a> {
             shards_in_namespace: all,
             reserved_names,
             proxies,
+            proxy_pods,
             recorders,
             shared_node: None,
         };

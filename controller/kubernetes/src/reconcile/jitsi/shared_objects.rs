@@ -6,7 +6,7 @@ use std::time::Duration;
 use controller_api::{ExposureType, JITSI_LABEL};
 use controller_objects::build::{self, Component, JitsiInput, JitsiObjects, JitsiSecrets, Object};
 use controller_plan::elapsed;
-use k8s_openapi::api::core::v1::Service;
+use k8s_openapi::api::{apps::v1::StatefulSet, core::v1::Service};
 use kube::{ResourceExt, api::ObjectMeta};
 
 use super::reconciler::JitsiReconciler;
@@ -31,8 +31,14 @@ pub(super) struct MissingEntrance {
 
 impl JitsiReconciler<'_> {
     pub(super) fn shared_objects(&self) -> JitsiObjects {
+        // A proxy with another room key than its peers never becomes ready, so a ready one shows the site's key.
+        let serving = self.proxy_pods.iter().find(|pod| PodView(pod).is_ready()).map(|pod| pod.metadata.clone());
+        let set = self.live.typed::<StatefulSet>("StatefulSet", &build::name(&self.model.name, Component::Proxy));
+        let proxy = serving.or_else(|| set?.spec?.template.metadata);
+
         let find = |name: &str| self.live.typed("Secret", name);
-        let secrets = JitsiSecrets::keep_or_generate(&self.model.name, find, &mut common::random::generator());
+        let secrets =
+            JitsiSecrets::keep_or_generate(&self.model.name, find, proxy.as_ref(), &mut common::random::generator());
 
         let mut objects = build::jitsi(JitsiInput { model: &self.model, secrets: &secrets, kinds: self.kinds });
         build::passwords::accept_earlier_turn_secrets(&mut objects.routers, &self.model, self.own_shards());

@@ -120,7 +120,7 @@ fn passwords_are_generated_once() {
     let generated = JitsiSecrets::generate(&mut rng);
     let built = super::jitsi(JitsiInput { model: &jitsi, secrets: &generated, kinds: ALL_KINDS }).secrets;
     let find = |name: &str| serde_json::from_value(built.iter().find(|one| one.name() == name)?.document()).ok();
-    assert_eq!(JitsiSecrets::keep_or_generate(&jitsi.name, find, &mut rng), generated);
+    assert_eq!(JitsiSecrets::keep_or_generate(&jitsi.name, find, None, &mut rng), generated);
     let Object::Secret(key) = &built[1] else { panic!() };
     let hex = &key.data.as_ref().unwrap()["mesh.key"].0;
     assert!(hex.len() == 64 && hex.iter().all(u8::is_ascii_hexdigit), "the proxy expects 32 bytes in hex");

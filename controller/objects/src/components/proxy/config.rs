@@ -11,7 +11,7 @@ use crate::{
     resources::{
         env,
         labels::name,
-        secrets::{ADMIN_TOKEN_KEY, MESH_KEY_KEY, SHARD_KEY_KEY},
+        secrets::{ADMIN_TOKEN_KEY, MESH_KEY_KEY, ROOM_KEY_KEY, SHARD_KEY_KEY},
     },
 };
 
@@ -30,7 +30,7 @@ pub(super) fn mesh_name(model: &JitsiModel) -> String {
 }
 
 /// Returns the generated configuration with `spec.proxy.config` merged over it.
-pub(super) fn config(model: &JitsiModel, proxy: &ProxyModel) -> Value {
+pub(super) fn config(model: &JitsiModel, proxy: &ProxyModel, has_room_key: bool) -> Value {
     let mut generated = json!({
         "listen": format!("[::]:{HTTP_PORT}"),
         "shards": { "kubernetes": [{
@@ -66,6 +66,10 @@ pub(super) fn config(model: &JitsiModel, proxy: &ProxyModel) -> Value {
         generated["rooms"] = json!({ "fail_over_to_drained": true });
         generated["tunnels"] = json!({ "rejoin": rejoin(model, proxy) });
         generated["shard_module"] = json!({ "key_file": format!("/etc/roompin/shard/{SHARD_KEY_KEY}") });
+    }
+
+    if has_room_key {
+        generated["rooms"]["key_file"] = json!(format!("/etc/roompin/mesh/{ROOM_KEY_KEY}"));
     }
 
     if let Some(generated) = generated.as_object_mut() {

@@ -18,7 +18,8 @@ use crate::{
         pod,
         references::SHARD_KEY_VOLUME,
         secrets::{
-            ADMIN_TOKEN_KEY, JitsiSecrets, MESH_KEY_KEY, admin_secret_name, mesh_key_name, opaque, shard_key_name,
+            ADMIN_TOKEN_KEY, JitsiSecrets, MESH_KEY_KEY, ROOM_KEY_ANNOTATION, admin_secret_name, mesh_key_name, opaque,
+            shard_key_name,
         },
         service::service_port,
         workload,
@@ -82,7 +83,9 @@ pub(super) fn stateful_set(model: &JitsiModel, proxy: &ProxyModel, secrets: &Jit
         ),
     ];
 
-    let mut parts = parts(model, PROXY, &config(model, proxy), volumes);
+    let has_room_key = secrets.room_key_entry().is_some();
+    let mut parts = parts(model, PROXY, &config(model, proxy, has_room_key), volumes);
+    parts.annotations.extend(has_room_key.then(|| (ROOM_KEY_ANNOTATION.to_owned(), "generated".to_owned())));
     parts.annotations.extend(pod::safe_to_evict("data"));
     // A proxy reads the token at startup, and would refuse the controller after a change. The checksum is too short to
     // reveal even a weak token.
@@ -104,11 +107,12 @@ pub(super) fn stateful_set(model: &JitsiModel, proxy: &ProxyModel, secrets: &Jit
     workload::stateful_set(Target::in_jitsi(model, PROXY), spec)
 }
 
-/// Returns the Secrets with the mesh key and the admin token.
+/// Returns the Secrets with the mesh key, the room key and the admin token.
 pub(super) fn secrets(model: &JitsiModel, secrets: &JitsiSecrets) -> Vec<Object> {
     let metadata = |name| jitsi_meta(model, name, PROXY.as_str());
+    let mesh = [(MESH_KEY_KEY, secrets.mesh_key())].into_iter().chain(secrets.room_key_entry());
     vec![
-        opaque(metadata(mesh_key_name(&model.name)), [(MESH_KEY_KEY, secrets.mesh_key())]),
+        opaque(metadata(mesh_key_name(&model.name)), mesh),
         opaque(metadata(admin_secret_name(&model.name)), [(ADMIN_TOKEN_KEY, secrets.admin_token())]),
     ]
 }

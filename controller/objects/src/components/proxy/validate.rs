@@ -139,7 +139,7 @@ pub(super) fn custom_config(model: &JitsiModel, defaults: &Defaults, problems: &
         return;
     };
 
-    let check = |proxy: &ProxyModel| proxy_config::check_without_files(&to_yaml(&config(model, proxy)));
+    let check = |proxy: &ProxyModel| proxy_config::check_without_files(&to_yaml(&config(model, proxy, false)));
     let (errors, warnings) = check(proxy);
 
     // The files that the configuration refers to are not available here, so even the generated configuration has
