@@ -134,6 +134,7 @@ fn defaults(run: &Run) -> Result<Defaults, String> {
         tag: run.image_tag.clone().unwrap_or(built_in.tag),
         proxy_image: run.proxy_image.clone().unwrap_or(built_in.proxy_image),
         cluster_domain: run.cluster_domain.clone().unwrap_or(built_in.cluster_domain),
+        namespace: run.pod_namespace.clone(),
         service_account: run.pod_namespace.clone().zip(run.pod_service_account.clone()),
         webhook: None,
         adoption: run.recorders.adoption()?,
@@ -147,6 +148,8 @@ async fn serve(run: Run, guard: Guard, defaults: Defaults) -> anyhow::Result<()>
         Config::infer().await.map_err(|error| anyhow!("found neither a kubeconfig nor a service account: {error}"))?;
     let home = config.default_namespace.clone();
     let given_namespace = run.namespace.or(run.old_namespace);
+
+    let defaults = Defaults { namespace: defaults.namespace.or_else(|| Some(home.clone())), ..defaults };
 
     let options = Options {
         namespace: if run.all_namespaces { None } else { Some(given_namespace.unwrap_or_else(|| home.clone())) },

@@ -172,7 +172,7 @@ pub struct NetworkPolicySpec {
 
     /// NetworkPolicy peers that select the controller's pods. The controller must be able to reach the bridges and
     /// Jicofo. Defaults to pods labelled `app.kubernetes.io/name: roompin` and
-    /// `app.kubernetes.io/component: controller` in any namespace.
+    /// `app.kubernetes.io/component: controller` in the controller's namespace.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(schema_with = "schema::compact::<Vec<NetworkPolicyPeer>>")]
     pub controller_from: Vec<NetworkPolicyPeer>,

@@ -14,6 +14,7 @@ mod load;
 mod login;
 mod module;
 mod ownership;
+mod permissions;
 mod platform;
 mod repair;
 mod rollout;

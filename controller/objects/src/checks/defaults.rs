@@ -13,6 +13,8 @@ pub struct Defaults {
     pub proxy_image: String,
     /// DNS domain of the cluster.
     pub cluster_domain: String,
+    /// Namespace in which the controller runs. If `None`, it is taken to run beside each resource.
+    pub namespace: Option<String>,
     /// Namespace and name of the controller's own ServiceAccount, which no spec may use.
     pub service_account: Option<(String, String)>,
     /// The webhook URL for recorders and the key that authenticates them. If `None`, recorders are only polled.
@@ -54,6 +56,7 @@ impl Default for Defaults {
             tag: "stable-11509-1".to_owned(),
             proxy_image: concat!("ghcr.io/roompin/roompin:", env!("CARGO_PKG_VERSION")).to_owned(),
             cluster_domain: "cluster.local".to_owned(),
+            namespace: None,
             service_account: None,
             webhook: None,
             adoption: None,

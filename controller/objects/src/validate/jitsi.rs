@@ -80,7 +80,7 @@ pub fn jitsi(jitsi: &Jitsi, defaults: &Defaults, existing: Option<&Existing>) ->
         graceful_upgrade,
         drain_deadline,
         metrics: spec.template.metrics,
-        network: shard::network(spec.template.network_policy.as_ref()),
+        network: shard::network(spec.template.network_policy.as_ref(), defaults),
         overlays: overlay::collect(spec, &mut problems),
         sample: Box::new(sample),
         name,

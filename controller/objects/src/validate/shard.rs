@@ -167,7 +167,7 @@ pub(super) fn template(input: &SpecInput<'_>, identity: ShardIdentity, problems:
         common_annotations: spec.common_annotations.clone(),
         monitor_labels: spec.monitor_labels.clone(),
         overlays: overlay::collect(spec, problems),
-        network: network(spec.network_policy.as_ref()),
+        network: network(spec.network_policy.as_ref(), input.defaults),
         graceful_upgrade: true,
         drain_deadline: DEFAULT_DRAIN_DEADLINE,
         name: identity.name,
@@ -194,28 +194,39 @@ fn private_networks() -> Vec<String> {
 }
 
 /// Returns the settings of the NetworkPolicies, which are enabled by default.
-pub(super) fn network(spec: Option<&NetworkPolicySpec>) -> Option<NetworkModel> {
+pub(super) fn network(spec: Option<&NetworkPolicySpec>, defaults: &Defaults) -> Option<NetworkModel> {
     let empty = NetworkPolicySpec::default();
     let spec = spec.unwrap_or(&empty);
+    let home = defaults.namespace.as_deref().map(|name| selector(&[("kubernetes.io/metadata.name", name)]));
+
     spec.enabled.unwrap_or(true).then(|| NetworkModel {
-        metrics_from: peers(&spec.metrics_from, &[("app.kubernetes.io/name", "prometheus")]),
+        metrics_from: peers(
+            &spec.metrics_from,
+            Some(LabelSelector::default()),
+            &[("app.kubernetes.io/name", "prometheus")],
+        ),
         controller_from: peers(
             &spec.controller_from,
+            home,
             &[("app.kubernetes.io/name", "roompin"), ("app.kubernetes.io/component", "controller")],
         ),
     })
 }
 
-/// Returns the configured peers or, if there are none, the pods with `default_labels` in any namespace.
-fn peers(configured: &[NetworkPolicyPeer], default_labels: &[(&str, &str)]) -> Vec<NetworkPolicyPeer> {
+/// Returns the configured peers or, if there are none, the pods with `labels` in the selected namespaces. Without a
+/// selector, that is the policy's own namespace.
+fn peers(
+    configured: &[NetworkPolicyPeer],
+    namespace_selector: Option<LabelSelector>,
+    labels: &[(&str, &str)],
+) -> Vec<NetworkPolicyPeer> {
     if !configured.is_empty() {
         return configured.to_vec();
     }
+    vec![NetworkPolicyPeer { namespace_selector, pod_selector: Some(selector(labels)), ip_block: None }]
+}
 
-    let labels = default_labels.iter().map(|(key, value)| ((*key).to_owned(), (*value).to_owned())).collect();
-    vec![NetworkPolicyPeer {
-        namespace_selector: Some(LabelSelector::default()),
-        pod_selector: Some(LabelSelector { match_labels: Some(labels), ..Default::default() }),
-        ip_block: None,
-    }]
+fn selector(labels: &[(&str, &str)]) -> LabelSelector {
+    let labels = labels.iter().map(|(key, value)| ((*key).to_owned(), (*value).to_owned())).collect();
+    LabelSelector { match_labels: Some(labels), ..Default::default() }
 }
