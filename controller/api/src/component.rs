@@ -71,8 +71,8 @@ pub struct PodSettings {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub priority_class_name: Option<String>,
 
-    /// Name of the pods' ServiceAccount. A shard's components do not need one. For proxies and media routers, bind your
-    /// account to the Role `NAME-proxy` or `NAME-media`.
+    /// Name of the pods' ServiceAccount. A shard's components do not need one. The controller grants the account of
+    /// the proxies or media routers the permissions that they need.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub service_account_name: Option<ObjectName>,
 

@@ -61,12 +61,13 @@ impl Definition for Proxy {
         let model = input.model;
         let Some(edge) = &model.edge else { return Vec::new() };
 
+        let stateful_set = objects::stateful_set(model, &edge.proxy, input.secrets);
         let mut all = objects::secrets(model, input.secrets);
-        all.extend(common::access(model, Component::Proxy, WATCHED));
+        all.extend(common::access(model, Component::Proxy, &stateful_set, WATCHED));
         let config = config::config(model, &edge.proxy, input.secrets.room_key_entry().is_some());
         all.push(common::config_map(model, Component::Proxy, &config));
         all.extend(objects::services(model, &edge.proxy));
-        all.push(objects::stateful_set(model, &edge.proxy, input.secrets));
+        all.push(stateful_set);
         all.extend(routes::all(model, edge, input.kinds));
         all
     }

@@ -25,3 +25,20 @@ async fn policies_admit_the_controller_only_from_its_own_namespace() {
         assert_eq!(namespaces, [&json!({"matchLabels": {"kubernetes.io/metadata.name": "operators"}})], "{name}");
     }
 }
+
+#[tokio::test(start_paused = true)]
+async fn roles_are_bound_to_the_accounts_that_the_pods_use() {
+    let kit = TestController::start().await.with_leader().await;
+    let media = json!({"podTemplate": {"spec": {"serviceAccountName": "routers"}}});
+    kit.create_jitsi(json!({"proxy": {"serviceAccountName": "front"}, "jvb": {"exposure": "router"}, "media": media}))
+        .await;
+
+    for (role, account) in [("jitsi-sample-proxy", "front"), ("jitsi-sample-media", "routers")] {
+        let path = format!("rbac.authorization.k8s.io/v1/rolebindings/{role}");
+        kit.eventually(&format!("{role} is bound"), async || kit.api().get(&path).await.code == 200).await;
+
+        let binding = kit.api().get(&path).await.ok();
+        let accounts: Vec<_> = binding["subjects"].as_array().unwrap().iter().map(|subject| &subject["name"]).collect();
+        assert_eq!(accounts, [role, account]);
+    }
+}

@@ -30,14 +30,15 @@ const EXIT_MARGIN_SECONDS: i64 = 15;
 
 /// Returns the routers' objects in the order in which they should be applied.
 pub(crate) fn all(model: &JitsiModel) -> Vec<Object> {
-    let mut all = common::access(model, MEDIA, &[("", "pods")]);
+    let deployment = deployment(model);
+    let mut all = common::access(model, MEDIA, &deployment, &[("", "pods")]);
     all.push(common::config_map(model, MEDIA, &config(model)));
 
     // Routers that serve only TURN clients need no public UDP port.
     let turn_only = model.sample.turn_server.is_some() && model.sample.bridges.exposure != ExposureType::Router;
     all.extend((!turn_only).then(|| service(model)));
 
-    all.push(deployment(model));
+    all.push(deployment);
     all
 }
 

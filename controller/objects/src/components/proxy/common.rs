@@ -11,6 +11,7 @@ use crate::{
     resources::{
         labels::{jitsi_meta, jitsi_pods, name, of_jitsi},
         object::{Object, checksum},
+        overlay,
         pod::{self, Parts},
         wiring::{Client, Listener},
     },
@@ -45,9 +46,25 @@ pub(crate) fn config_map(model: &JitsiModel, component: Component, config: &Valu
 }
 
 /// Returns a ServiceAccount, Role and RoleBinding that allow only reading the `watched` resources, given by API group
-/// and name, in the Jitsi's namespace.
-pub(crate) fn access(model: &JitsiModel, component: Component, watched: &[(&str, &str)]) -> Vec<Object> {
+/// and name, in the Jitsi's namespace. The Role is also bound to the account that the spec gives the `workload`.
+pub(crate) fn access(
+    model: &JitsiModel,
+    component: Component,
+    workload: &Object,
+    watched: &[(&str, &str)],
+) -> Vec<Object> {
     let account_name = || name(&model.name, component);
+    let template = workload.pod_template().map(|template| overlay::apply(&model.overlays, component, template.clone()));
+    let used = template.and_then(|template| template.spec?.service_account_name);
+    // The generated account stays bound, because the old pods use it during a rollout.
+    let accounts = [account_name()].into_iter().chain(used.filter(|used| !used.is_empty() && *used != account_name()));
+    let subject = |name| Subject {
+        kind: "ServiceAccount".to_owned(),
+        name,
+        namespace: Some(model.namespace.clone()),
+        api_group: None,
+    };
+
     let meta = || jitsi_meta(model, account_name(), component.as_str());
     let strings = |list: &[&str]| Some(list.iter().map(|item| (*item).to_owned()).collect::<Vec<_>>());
     let rule = |&(group, resource): &(&str, &str)| PolicyRule {
@@ -67,12 +84,7 @@ pub(crate) fn access(model: &JitsiModel, component: Component, watched: &[(&str,
                 kind: "Role".to_owned(),
                 name: account_name(),
             },
-            subjects: Some(vec![Subject {
-                kind: "ServiceAccount".to_owned(),
-                name: account_name(),
-                namespace: Some(model.namespace.clone()),
-                api_group: None,
-            }]),
+            subjects: Some(accounts.map(subject).collect()),
         }
         .into(),
     ]
