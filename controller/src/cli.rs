@@ -15,7 +15,7 @@ use std::{
 
 use clap::{Args, Parser, Subcommand, ValueEnum};
 use controller_objects::jwt::Rules;
-use controller_rest::auth::{self, Guard, Keys};
+use controller_rest::auth::{self, Guard, Keys, SidecarArgs};
 
 pub(crate) use self::machines::Machines;
 pub use self::recorders::Recorders;
@@ -196,6 +196,9 @@ pub struct Rest {
     /// Also export metrics under jitsi-autoscaler's names, for compatibility with existing dashboards.
     #[arg(long, env = "ROOMPIN_AUTOSCALER_METRICS")]
     pub autoscaler_metrics: bool,
+    /// Flags that restrict the sidecars' tokens.
+    #[command(flatten, next_help_heading = "Sidecar tokens")]
+    pub sidecars: SidecarArgs,
 }
 
 impl Rest {
@@ -219,12 +222,14 @@ impl Rest {
         };
         let rules = Rules { audiences: non_empty(&self.asap_jwt_aud), issuers: non_empty(&self.asap_jwt_iss) };
 
+        let sidecars = Box::new(self.sidecars.access().map_err(|error| error.to_string())?);
+
         let base = self.asap_pub_key_base_url.as_ref().filter(|base| !base.is_empty());
         let keys = match (base, &self.asap_pub_key_file) {
             (Some(base), _) => auth::server(base, Duration::from_secs(self.asap_pub_key_ttl))
                 .map_err(|error| format!("--asap-pub-key-base-url {base}: {error:#}"))?,
             (None, Some(file)) => Keys::file(file.clone()),
-            (None, None) => return Ok(Guard::Tokens(Keys::None, rules)),
+            (None, None) => return Ok(Guard::Tokens(Keys::None, rules, sidecars)),
         };
 
         // A key server often holds the keys of many services. Without these checks, any of them could call this API.
@@ -234,7 +239,7 @@ impl Rest {
             }
         }
 
-        Ok(Guard::Tokens(keys, rules))
+        Ok(Guard::Tokens(keys, rules, sidecars))
     }
 }
 
@@ -316,7 +321,7 @@ mod tests {
     #[test]
     fn rest_api_requires_tokens_unless_explicitly_disabled() {
         let guard = |args: &[&str]| parse(args).unwrap().rest.guard();
-        assert!(matches!(guard(&[]), Ok(Guard::Tokens(Keys::None, _))));
+        assert!(matches!(guard(&[]), Ok(Guard::Tokens(Keys::None, ..))));
         assert!(matches!(guard(&["--protected-api", "false"]), Ok(Guard::Open)));
         assert!(parse(&["--protected-api", "maybe"]).is_err());
         let file = ["--asap-pub-key-file", "/keys/a.pem"];
@@ -324,7 +329,8 @@ mod tests {
         assert!(with(&[]).is_err_and(|why| why.contains("--asap-jwt-aud")));
         assert!(with(&["--asap-jwt-aud", "a"]).is_err_and(|why| why.contains("--asap-jwt-iss")));
         assert!(with(&["--asap-jwt-aud", " ,", "--asap-jwt-iss", "b"]).is_err(), "a list of only commas is empty");
-        let Ok(Guard::Tokens(Keys::File(_), rules)) = with(&["--asap-jwt-aud", "a", "--asap-jwt-iss", "b, c"]) else {
+        let Ok(Guard::Tokens(Keys::File(_), rules, _)) = with(&["--asap-jwt-aud", "a", "--asap-jwt-iss", "b, c"])
+        else {
             panic!("key file, audience and issuer should be sufficient")
         };
         assert_eq!(rules.issuers, ["b", "c"]);

@@ -56,7 +56,6 @@ fn start_machines(args: &Machines) -> ExitCode {
             listen: args.listen(),
             rest_listen: args.rest.address(),
             guard: args.rest.guard().map_err(usage)?,
-            sidecars: args.sidecars.access().map_err(usage)?,
         };
 
         let settings = args.settings().map_err(usage)?;

@@ -17,7 +17,7 @@ use axum::Router;
 use controller_plan::machines::Phase;
 use controller_rest::{
     audit::{Entry, Item},
-    auth::{Caller, Guard, SidecarAccess},
+    auth::{Caller, Guard},
     backend::{Backend, Edit, InstanceState, Pending, Platform, SidecarMessage, SidecarReply},
     group::ScalingGroup,
     metrics::RestMetrics,
@@ -35,14 +35,13 @@ use super::{
 };
 
 /// Returns the routes of the REST API. `/health` returns 503 once `shutting_down` is set.
-pub fn routes(groups: Arc<Groups>, guard: Guard, access: SidecarAccess, shutting_down: Arc<AtomicBool>) -> Router {
-    controller_rest::routes(Arc::new(MachineBackend { groups, guard, access, shutting_down }))
+pub fn routes(groups: Arc<Groups>, guard: Guard, shutting_down: Arc<AtomicBool>) -> Router {
+    controller_rest::routes(Arc::new(MachineBackend { groups, guard, shutting_down }))
 }
 
 struct MachineBackend {
     groups: Arc<Groups>,
     guard: Guard,
-    access: SidecarAccess,
     shutting_down: Arc<AtomicBool>,
 }
 
@@ -197,10 +196,6 @@ impl Backend for MachineBackend {
 
     fn guard(&self) -> &Guard {
         &self.guard
-    }
-
-    fn sidecar_access(&self) -> Option<&SidecarAccess> {
-        Some(&self.access)
     }
 
     fn sidecar_refused(&self, refusal: &Refusal, address: Option<IpAddr>) {

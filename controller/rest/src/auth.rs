@@ -42,8 +42,9 @@ impl Keys {
 pub enum Guard {
     /// No authentication. It must be selected explicitly.
     Open,
-    /// Requires a token that is signed by one of the keys and satisfies the rules.
-    Tokens(Keys, Rules),
+    /// Requires a token that is signed by one of the keys and satisfies the rules. The tokens of sidecars are valid
+    /// only for their reports.
+    Tokens(Keys, Rules, Box<SidecarAccess>),
 }
 
 /// Identity of the client that sent a request.
@@ -93,13 +94,18 @@ pub fn announce(guard: &Guard) {
         Guard::Open => common::warn!(
             "PROTECTED_API is off: any client that reaches the REST port can change groups and submit instance reports"
         ),
-        Guard::Tokens(Keys::None, _) => common::info!(
+        Guard::Tokens(Keys::None, ..) => common::info!(
             "no public key is configured (--asap-pub-key-base-url or --asap-pub-key-file): \
              the REST API returns 401 to all clients"
         ),
-        Guard::Tokens(Keys::File(file), _) => {
+        Guard::Tokens(Keys::File(file), _, sidecars) => {
             if let Err(KeyError::Unreachable(why)) = file.get(jiff::Timestamp::UNIX_EPOCH) {
                 common::warn!("--asap-pub-key-file: {why}; the REST API returns 503 until the file is corrected");
+            }
+            if sidecars.locks_out_operators(file, jiff::Timestamp::UNIX_EPOCH) {
+                common::warn!(
+                    "--asap-pub-key-file has only keys of --sidecar-key-file, so operators get 403; use two keys"
+                );
             }
         }
         Guard::Tokens(..) => {}

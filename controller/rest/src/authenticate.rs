@@ -11,7 +11,7 @@ use axum::{
 use controller_objects::jwt::{Claims, Rules, Token};
 
 use super::{
-    auth::{self, Guard, KeyError, Keys, Scope},
+    auth::{self, Guard, KeyError, Keys, Scope, SidecarAccess},
     backend::Backend,
     refusal::Refusal,
 };
@@ -25,11 +25,11 @@ pub(super) async fn require(
     mut request: Request,
     next: Next,
 ) -> Response {
-    let Guard::Tokens(keys, rules) = backend.guard() else { return next.run(request).await };
+    let Guard::Tokens(keys, rules, access) = backend.guard() else { return next.run(request).await };
 
     let authorization =
         request.headers().get(header::AUTHORIZATION).and_then(|value| value.to_str().ok()).map(str::to_owned);
-    match claims(&*backend, scope, keys, rules, authorization.as_deref()).await {
+    match claims(&*backend, scope, keys, rules, access, authorization.as_deref()).await {
         Ok(claims) => {
             request.extensions_mut().insert(claims);
             next.run(request).await
@@ -50,6 +50,7 @@ async fn claims(
     scope: Scope,
     keys: &Keys,
     rules: &Rules,
+    access: &SidecarAccess,
     authorization: Option<&str>,
 ) -> Result<Claims, Rejection> {
     let unauthorized = |reason: &'static str, why: String| (reason, Refusal::Unauthorized(why));
@@ -68,9 +69,8 @@ async fn claims(
         // The token could not be checked but may be valid, so the client should retry.
         KeyError::Unreachable(why) => ("keys_unreachable", Refusal::Unavailable(format!("public keys: {why}"))),
     };
-    let access = backend.sidecar_access();
-    let rules = access.map_or_else(|| rules.clone(), |access| access.extend(rules));
-    let sidecar_keys = access.map(|access| access.keys(now)).transpose().map_err(key_error)?.unwrap_or_default();
+    let rules = access.extend(rules);
+    let sidecar_keys = access.keys(now).map_err(key_error)?;
 
     let (claims, is_sidecar) = match token.verify(&sidecar_keys, &rules, now) {
         Ok(claims) => (claims, true),
@@ -81,7 +81,7 @@ async fn claims(
                 Keys::Server(server) => server.get(kid, now, backend.metrics()).await,
             };
             let claims = token.verify(&found.map_err(key_error)?, &rules, now).map_err(refuse)?;
-            let is_sidecar = access.is_some_and(|access| access.is_issuer_of(&claims));
+            let is_sidecar = access.is_issuer_of(&claims);
             (claims, is_sidecar)
         }
         Err(error) => return Err(refuse(error)),
@@ -90,8 +90,7 @@ async fn claims(
     if is_sidecar && scope != Scope::Sidecars {
         return Err(("scope", Refusal::Forbidden("a sidecar's token is valid only for /sidecar/*".to_owned())));
     }
-    let admits_only_sidecars =
-        scope == Scope::Sidecars && access.is_some_and(|access| !access.exclusive_issuers.is_empty());
+    let admits_only_sidecars = scope == Scope::Sidecars && !access.exclusive_issuers.is_empty();
     if !is_sidecar && admits_only_sidecars {
         return Err(("scope", Refusal::Forbidden("the issuer is not in ASAP_JWT_SIDECAR_ISS".to_owned())));
     }

@@ -9,7 +9,7 @@ use jiff::Timestamp;
 use serde_json::Value;
 
 use super::{
-    auth::{Caller, Guard, SidecarAccess},
+    auth::{Caller, Guard},
     group::ScalingGroup,
     refusal::Refusal,
     sidecar::{
@@ -48,8 +48,6 @@ pub trait Backend: Send + Sync {
     fn metrics(&self) -> &RestMetrics;
     /// Returns the authentication policy.
     fn guard(&self) -> &Guard;
-    /// Returns the credentials that are valid only for the sidecar routes.
-    fn sidecar_access(&self) -> Option<&SidecarAccess>;
     /// Reports that a request for a sidecar route has failed authentication.
     fn sidecar_refused(&self, _refusal: &Refusal, _address: Option<IpAddr>) {}
     /// Returns whether the process is shutting down.

@@ -9,7 +9,6 @@ use std::{
 use clap::{Args, builder::RangedU64ValueParser};
 use controller_machines::{Settings, cloud::CloudArgs, definition::GroupDefaults};
 use controller_plan::machines::Timeouts;
-use controller_rest::auth::SidecarArgs;
 
 use super::{LogFormat, Rest, Switch};
 
@@ -106,8 +105,6 @@ pub(crate) struct Machines {
     pub(crate) clouds: CloudArgs,
     #[command(flatten)]
     pub(crate) rest: Rest,
-    #[command(flatten, next_help_heading = "Sidecar tokens")]
-    pub(crate) sidecars: SidecarArgs,
 }
 
 #[derive(Args, Clone, Debug)]

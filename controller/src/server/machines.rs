@@ -13,7 +13,7 @@ use axum::{Router, routing::get};
 use controller_machines as machines;
 use controller_machines::Groups;
 use controller_rest as rest;
-use controller_rest::auth::{Guard, SidecarAccess};
+use controller_rest::auth::Guard;
 use tokio::sync::watch;
 
 use super::{http, signalled, supervisor::Supervisor};
@@ -26,7 +26,6 @@ pub(crate) struct Options {
     pub(crate) listen: SocketAddr,
     pub(crate) rest_listen: SocketAddr,
     pub(crate) guard: Guard,
-    pub(crate) sidecars: SidecarAccess,
 }
 
 /// Manages the groups of machines until `shutdown` completes or a long-running task fails.
@@ -35,15 +34,12 @@ pub(crate) async fn run(
     groups: Arc<Groups>,
     shutdown: impl Future<Output = ()>,
 ) -> anyhow::Result<()> {
-    let Options { name, listen, rest_listen, guard, sidecars } = options;
+    let Options { name, listen, rest_listen, guard } = options;
     let listener = common::net::listen(listen).with_context(|| format!("failed to listen on {listen}"))?;
     let rest_listener = common::net::listen(rest_listen)
         .with_context(|| format!("failed to listen on {rest_listen} for the REST API"))?;
 
     rest::auth::announce(&guard);
-    if sidecars.locks_out_operators(&guard, groups.now()) {
-        tracing::warn!("--asap-pub-key-file has only keys of --sidecar-key-file, so operators get 403; use two keys");
-    }
     tracing::info!(
         name,
         groups = groups.all().len(),
@@ -72,7 +68,7 @@ pub(crate) async fn run(
     let health = http::serve_routes(listener, routes, page, supervisor.clone(), signalled(stop_serving.subscribe()));
     let health = supervisor.spawn("health and metrics server", health);
 
-    let api = machines::rest::routes(groups.clone(), guard, sidecars, shutting_down.clone());
+    let api = machines::rest::routes(groups.clone(), guard, shutting_down.clone());
     let api = rest::serve::serve(rest_listener, api, signalled(stop_serving.subscribe()));
     let api = supervisor.spawn("REST server", api);
     let control = supervisor.spawn("control loop", machines::run(groups, signalled(stop_control.subscribe())));

@@ -47,8 +47,10 @@ controller:
     # Base URL of the server that provides the public keys for verifying tokens. The controller fetches each key from
     # `<keyServer>/<SHA-256 of the key ID>.pem`. Mutually exclusive with `keySecret`.
     keyServer: ""
-    # Name of a Secret whose `public.pem` key contains the public keys for verifying tokens.
+    # Name of a Secret whose `public.pem` key contains the operators' public keys, whose tokens can change groups.
     keySecret: ""
+    # Name of a Secret whose `public.pem` key contains the sidecars' public keys, whose tokens can only report.
+    sidecarKeySecret: ""
     # Accepted value of a token's audience (`aud`) claim. Required if `keyServer` or `keySecret` is set.
     audience: ""
     # Accepted values of a token's issuer (`iss`) claim. Required if `keyServer` or `keySecret` is set.
@@ -217,8 +219,10 @@ machines:
     protected: true
     # Base URL of the server that provides the public keys for verifying tokens.
     keyServer: ""
-    # Name of a Secret whose `public.pem` key contains the public keys for verifying tokens.
+    # Name of a Secret whose `public.pem` key contains the operators' public keys, whose tokens can change groups.
     keySecret: ""
+    # Name of a Secret whose `public.pem` key contains the sidecars' public keys, whose tokens can only report.
+    sidecarKeySecret: ""
     # Accepted value of a token's audience (`aud`) claim.
     audience: ""
     # Accepted values of a token's issuer (`iss`) claim.

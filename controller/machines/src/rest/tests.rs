@@ -93,7 +93,7 @@ impl Fixture {
         clouds.insert("custom", Arc::new(UnusedCloud));
         let groups =
             Groups::open(settings, clouds, MachineMetrics::new(false, &[]), Box::new(|| NOW.parse().unwrap())).unwrap();
-        let router = routes(groups.clone(), Guard::Open, SidecarAccess::default(), Arc::default());
+        let router = routes(groups.clone(), Guard::Open, Arc::default());
         Self { groups, router, directory }
     }
 

@@ -1,18 +1,15 @@
 //! Credentials that are valid only for the sidecar routes.
 //!
-//! The sidecars on all machines hold the same signing key. Its tokens must not be able to change groups, or one
-//! compromised machine could do so. Restricting the issuer is not enough, because the holder of a key can name any
-//! issuer. Only the sidecars' public key identifies their tokens reliably.
+//! The sidecars of all machines and pods hold the same signing key. Its tokens must not be able to change groups, or
+//! one compromised machine could do so. Restricting the issuer is not enough, because the holder of a key can name
+//! any issuer. Only the sidecars' public key identifies their tokens reliably.
 
 use std::{path::PathBuf, sync::Arc};
 
 use controller_objects::jwt::{Claims, PublicKey, Rules};
 use jiff::Timestamp;
 
-use super::{
-    Guard, Keys,
-    keys::{KeyError, KeyFile},
-};
+use super::keys::{KeyError, KeyFile};
 
 /// Flags that restrict the sidecars' tokens.
 #[derive(clap::Args, Clone, Debug, Default)]
@@ -64,9 +61,9 @@ pub struct SidecarAccess {
 
 impl SidecarAccess {
     /// Returns whether all of the operators' keys are also keys of sidecars, so that no token can change a group.
-    pub fn locks_out_operators(&self, guard: &Guard, now: Timestamp) -> bool {
-        let (Guard::Tokens(Keys::File(file), _), Ok(keys)) = (guard, self.keys(now)) else { return false };
-        file.get(now).is_ok_and(|operators| operators.iter().all(|key| keys.contains(key)))
+    pub(super) fn locks_out_operators(&self, operators: &KeyFile, now: Timestamp) -> bool {
+        let Ok(keys) = self.keys(now) else { return false };
+        operators.get(now).is_ok_and(|operators| operators.iter().all(|key| keys.contains(key)))
     }
 
     /// Returns `rules` with the sidecars' issuers accepted too.
@@ -90,5 +87,20 @@ impl SidecarAccess {
             .iss
             .as_ref()
             .is_some_and(|issuer| self.issuers.contains(issuer) || self.exclusive_issuers.contains(issuer))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn operators_are_locked_out_if_their_only_key_belongs_to_sidecars() {
+        let file = |name: &str| PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("../tests/data/jwt").join(name);
+        let args = SidecarArgs { sidecar_key_file: Some(file("other.pub.pem")), ..SidecarArgs::default() };
+        let access = args.access().unwrap();
+
+        let locks_out = |name| access.locks_out_operators(&KeyFile::new(file(name)), Timestamp::UNIX_EPOCH);
+        assert!(locks_out("other.pub.pem") && !locks_out("signer.pub.pem"));
     }
 }

@@ -38,7 +38,7 @@ x-pod: &pod
         nodeSelectorTerms: [{matchExpressions: [{key: a, operator: In, values: [NUMBER]}]}]
 controller:
   <<: *pod
-  rest: {keySecret: NUMBER, audience: NUMBER, issuers: [NUMBER, BOOLEAN]}
+  rest: {keySecret: NUMBER, sidecarKeySecret: NUMBER, audience: NUMBER, issuers: [NUMBER, BOOLEAN]}
   extraArgs: [--lease-name, NUMBER]
   extraEnv: [{name: A, value: NUMBER}, {name: B, value: BOOLEAN}]
   serviceAccount: {annotations: *map}
@@ -89,6 +89,29 @@ fn proxy_reads_the_existing_shard_key() {
 
     let volumes = &of_kind(&objects, "StatefulSet")[0]["spec"]["template"]["spec"]["volumes"];
     assert_eq!(volumes[1]["projected"]["sources"][2]["secret"]["name"], "c");
+}
+
+#[test]
+fn operators_and_sidecars_have_separate_keys() {
+    let rest = "rest: {keySecret: operators, sidecarKeySecret: sidecars}";
+    let objects =
+        template(&format!("controller: {{{rest}}}\nmachines: {{enabled: true, name: a, {rest}}}"), &[]).unwrap();
+    let named =
+        |list: &Value, name: &str| list.as_array().unwrap().iter().find(|one| one["name"] == name).unwrap().clone();
+
+    for kind in ["Deployment", "StatefulSet"] {
+        let container = container(&objects, kind);
+        let volumes = &of_kind(&objects, kind)[0]["spec"]["template"]["spec"]["volumes"];
+        for (variable, volume, secret) in [
+            ("ROOMPIN_ASAP_PUB_KEY_FILE", "keys", "operators"),
+            ("ROOMPIN_SIDECAR_KEY_FILE", "sidecar-keys", "sidecars"),
+        ] {
+            let mount = named(&container["volumeMounts"], volume);
+            let file = format!("{}/public.pem", mount["mountPath"].as_str().unwrap());
+            assert_eq!(named(&container["env"], variable)["value"], file, "{kind}");
+            assert_eq!(named(volumes, volume)["secret"]["secretName"], secret, "{kind}");
+        }
+    }
 }
 
 #[test]

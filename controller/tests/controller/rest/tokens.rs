@@ -12,7 +12,9 @@ use axum::{
     body::Body,
     http::{Request, header},
 };
+use clap::{Args, Command, FromArgMatches};
 use controller::{
+    cli::Run,
     jwt::{self, Rules},
     rest::{
         Settings,
@@ -52,7 +54,7 @@ async fn start_with_key_server() -> (RestFixture, Arc<AtomicBool>) {
         Box::pin(async move { response })
     });
     let keys = Keys::Server(KeyServer::new(fetch, Duration::from_secs(3600)));
-    let kit = RestFixture::with(Guard::Tokens(keys, rules()), Settings::default(), false).await;
+    let kit = RestFixture::with(Guard::Tokens(keys, rules(), Box::default()), Settings::default(), false).await;
     kit.apply_shard().await;
     (kit, up)
 }
@@ -126,10 +128,31 @@ async fn token_subject_can_identify_the_pod() {
 async fn key_file_is_used_and_no_keys_rejects_all_tokens() {
     let file = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/data/jwt/signer.pub.pem");
     for (keys, status) in [(Keys::file(file.into()), 200), (Keys::None, 401)] {
-        let kit = RestFixture::with(Guard::Tokens(keys, rules()), Settings::default(), false).await;
+        let kit = RestFixture::with(Guard::Tokens(keys, rules(), Box::default()), Settings::default(), false).await;
         let token = sign("signer", "any", &claims(&kit, 60));
         assert_eq!(get(&kit, &format!("Bearer {token}")).await.status, status);
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn key_of_the_sidecars_in_pods_can_only_report() {
+    let key = |name| format!("{}/tests/data/jwt/{name}.pub.pem", env!("CARGO_MANIFEST_DIR"));
+    let (operators, sidecars) = (key("signer"), key("other"));
+    let keys = ["run", "--asap-pub-key-file", &operators, "--sidecar-key-file", &sidecars];
+    let args = keys.into_iter().chain(["--asap-jwt-aud=jitsi-autoscaler", "--asap-jwt-iss=sidecar"]);
+    let matches = Run::augment_args(Command::new("run")).try_get_matches_from(args).unwrap();
+    let guard = Run::from_arg_matches(&matches).unwrap().rest.guard().unwrap();
+
+    let kit = RestFixture::with(guard, Settings { ownership: false }, false).await;
+    kit.apply_shard().await;
+    kit.create_pod("meet-0-jvb-0", "jvb", "10.0.0.10").await;
+    let token = |key| format!("Bearer {}", sign(key, "any", &claims(&kit, 3600)));
+    assert_eq!(get(&kit, &token("signer")).await.status, 200);
+    assert_eq!(get(&kit, &token("other")).await.status, 403);
+
+    let request = Request::post("/sidecar/poll").header(header::AUTHORIZATION, token("other"));
+    let body = Body::from(json!({"instanceId": "meet-0-jvb-0"}).to_string());
+    assert_eq!(kit.send(NODE_PEER, request.body(body).unwrap()).await.status, 200);
 }
 
 /// Uses the real key server client over a socket.

@@ -85,7 +85,17 @@ true
 {{- eq (toString .) "false" | ternary "off" (toString .) -}}
 {{- end -}}
 
-{{/* Environment variables for the REST API. Call with a `rest` value. The pod must mount its `keySecret` at /keys. */}}
+{{/* The Secrets with the REST API's public keys, by the name of their volume and directory. Call with a `rest` value. */}}
+{{- define "roompin.restKeys" -}}
+{{- with .keySecret }}
+keys: {{ . | quote }}
+{{- end }}
+{{- with .sidecarKeySecret }}
+sidecar-keys: {{ . | quote }}
+{{- end }}
+{{- end -}}
+
+{{/* Environment variables for the REST API. Call with a `rest` value. The pod must mount `roompin.restKeys`. */}}
 {{- define "roompin.restEnv" -}}
 - {name: PROTECTED_API, value: {{ .protected | quote }}}
 {{- with .keyServer }}
@@ -93,6 +103,9 @@ true
 {{- end }}
 {{- if .keySecret }}
 - {name: ROOMPIN_ASAP_PUB_KEY_FILE, value: /keys/public.pem}
+{{- end }}
+{{- if .sidecarKeySecret }}
+- {name: ROOMPIN_SIDECAR_KEY_FILE, value: /sidecar-keys/public.pem}
 {{- end }}
 {{- with .audience }}
 - {name: ASAP_JWT_AUD, value: {{ . | quote }}}

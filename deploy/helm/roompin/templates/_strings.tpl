@@ -18,8 +18,9 @@ its OpenAPI "schema" says so. Without a type there, its name decides; "string" p
 {{- $value := index .parent .key -}}
 {{- $schema := .schema | default dict -}}
 {{- /* Optional settings of the chart, which `false` leaves unset. */ -}}
-{{- $settings := list "repository" "tag" "keyServer" "keySecret" "audience" "existingMeshKeySecret" "existingAdminTokenSecret"
-      "existingSecret" "existingShardKeySecret" "className" "host" "tlsSecretName" "name" "envSecret" "filesSecret" -}}
+{{- $settings := list "repository" "tag" "keyServer" "keySecret" "sidecarKeySecret" "audience" "existingMeshKeySecret"
+      "existingAdminTokenSecret" "existingSecret" "existingShardKeySecret"
+      "className" "host" "tlsSecretName" "name" "envSecret" "filesSecret" -}}
 {{- $fields := list "key" "value" "secretName" "claimName" "subPath" "path" "prefix" "image" "namespace" "sectionName" -}}
 {{- $collections := list "annotations" "podAnnotations" "labels" "podLabels" "matchLabels" "nodeSelector" "values" "namespaces" "command" "args"
       "extraArgs" "issuers" "tags" -}}

@@ -3,6 +3,7 @@
 {{- $labels := dict "root" . "component" "controller" }}
 {{- $name := printf "%s-controller" (include "roompin.name" .) }}
 {{- $rest := .Values.controller.rest }}
+{{- $keys := include "roompin.restKeys" $rest | fromYaml }}
 apiVersion: v1
 kind: ServiceAccount
 metadata:
@@ -75,9 +76,11 @@ spec:
             - {name: http, containerPort: 9090}
             # REST API for groups, sidecars and recorder webhooks.
             - {name: rest, containerPort: 3000}
-          {{- if $rest.keySecret }}
+          {{- with $keys }}
           volumeMounts:
-            - {name: keys, mountPath: /keys, readOnly: true}
+            {{- range $volume, $_ := . }}
+            - {name: {{ $volume }}, mountPath: /{{ $volume }}, readOnly: true}
+            {{- end }}
           {{- end }}
           # With the default timeout of 1 s, a busy node would kill all replicas at once.
           livenessProbe:
@@ -92,10 +95,12 @@ spec:
             failureThreshold: 3
           resources: {{- toYaml .Values.controller.resources | nindent 12 }}
           securityContext: {{- include "roompin.containerSecurity" .Values.controller | nindent 12 }}
-      {{- if $rest.keySecret }}
+      {{- with $keys }}
       volumes:
-        - name: keys
-          secret: {secretName: {{ $rest.keySecret | quote }}}
+        {{- range $volume, $secret := . }}
+        - name: {{ $volume }}
+          secret: {secretName: {{ $secret | quote }}}
+        {{- end }}
       {{- end }}
       {{- with .Values.controller.nodeSelector }}
       nodeSelector: {{- toYaml . | nindent 8 }}

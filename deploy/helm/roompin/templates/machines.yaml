@@ -4,6 +4,7 @@
 {{- if $m.enabled }}
 {{- $labels := dict "root" . "component" "machines" }}
 {{- $name := printf "%s-machines" (include "roompin.name" .) }}
+{{- $keys := include "roompin.restKeys" $m.rest | fromYaml }}
 {{- $groups := dict "groupEntries" ($m.groups | default list) | toPrettyJson }}
 apiVersion: v1
 kind: ConfigMap
@@ -76,8 +77,8 @@ spec:
             {{- if $m.filesSecret }}
             - {name: files, mountPath: /files, readOnly: true}
             {{- end }}
-            {{- if $m.rest.keySecret }}
-            - {name: keys, mountPath: /keys, readOnly: true}
+            {{- range $volume, $_ := $keys }}
+            - {name: {{ $volume }}, mountPath: /{{ $volume }}, readOnly: true}
             {{- end }}
           livenessProbe:
             httpGet: {path: /healthz, port: http}
@@ -100,9 +101,9 @@ spec:
         - name: files
           secret: {secretName: {{ . | quote }}}
         {{- end }}
-        {{- with $m.rest.keySecret }}
-        - name: keys
-          secret: {secretName: {{ . | quote }}}
+        {{- range $volume, $secret := $keys }}
+        - name: {{ $volume }}
+          secret: {secretName: {{ $secret | quote }}}
         {{- end }}
       {{- with $m.nodeSelector }}
       nodeSelector: {{- toYaml . | nindent 8 }}

@@ -7,7 +7,7 @@ use std::{sync::atomic::Ordering::Relaxed, time::Duration};
 use controller_api::{GroupSpec, JitsiShard, RECONFIGURE_REQUESTED, SHARD_LABEL};
 use controller_rest::{
     audit::{Entry, Item},
-    auth::{Caller, Guard, SidecarAccess},
+    auth::{Caller, Guard},
     backend::{Backend, Edit, InstanceState, Pending, Platform, SidecarMessage, SidecarReply},
     edit,
     group::ScalingGroup,
@@ -52,10 +52,6 @@ impl Backend for Rest {
 
     fn guard(&self) -> &Guard {
         &self.guard
-    }
-
-    fn sidecar_access(&self) -> Option<&SidecarAccess> {
-        None
     }
 
     fn is_shutting_down(&self) -> bool {

@@ -132,8 +132,8 @@ async fn sidecar_issuer_and_key_are_valid_only_for_sidecar_routes() {
     ] {
         let rules =
             Rules { audiences: vec!["api".to_owned()], issuers: issuers.split(',').map(str::to_owned).collect() };
-        let guard = Guard::Tokens(Keys::file(all_keys.clone()), rules);
-        api.router = routes(api.groups.clone(), guard, args.access().unwrap(), Arc::default());
+        let guard = Guard::Tokens(Keys::file(all_keys.clone()), rules, Box::new(args.access().unwrap()));
+        api.router = routes(api.groups.clone(), guard, Arc::default());
         let poll = json!({"instanceId": "a", "group": "bridges"});
         for (token, expected) in tokens.iter().zip(expected) {
             assert_eq!(api.send(token, "GET /groups", &poll).await.0, expected, "{args:?}");
@@ -142,12 +142,10 @@ async fn sidecar_issuer_and_key_are_valid_only_for_sidecar_routes() {
         assert_eq!(api.send(&token("other.pem", "unknown"), "POST /sidecar/poll", &poll).await.0, 401);
     }
     assert!(api.groups.unattributed_message().is_some(), "a refused sidecar protects the machines that do not report");
-    let guard =
-        |file| Guard::Tokens(Keys::file(file), Rules { audiences: vec!["api".to_owned()], issuers: Vec::new() });
-    let locks_out = |file| by_key.access().unwrap().locks_out_operators(&guard(file), api.groups.now());
-    assert!(locks_out(data.join("other.pub.pem")) && !locks_out(all_keys.clone()));
     let exclusive = SidecarArgs { asap_jwt_sidecar_iss: vec!["sidecar".to_owned()], ..SidecarArgs::default() };
-    api.router = routes(api.groups.clone(), guard(all_keys), exclusive.access().unwrap(), Arc::default());
+    let rules = Rules { audiences: vec!["api".to_owned()], issuers: Vec::new() };
+    let guard = Guard::Tokens(Keys::file(all_keys), rules, Box::new(exclusive.access().unwrap()));
+    api.router = routes(api.groups.clone(), guard, Arc::default());
     for (token, expected) in tokens.iter().zip([(200, 403), (403, 200)]) {
         let status = async |route| api.send(token, route, &json!({"instanceId": "a"})).await.0;
         assert_eq!((status("GET /groups").await, status("POST /sidecar/poll").await), expected);
