@@ -247,9 +247,6 @@ pub struct ProxyModel {
     pub node_port: Option<i32>,
     /// External traffic policy of the Service.
     pub external_traffic_policy: Option<String>,
-    /// Whether the spec selects its own proxy image. That image may be an older release, so the newest settings are
-    /// omitted from the generated configuration.
-    pub has_custom_image: bool,
     /// Custom configuration, merged over the generated one.
     pub config: serde_json::Map<String, serde_json::Value>,
     /// Time over which a terminating proxy closes its tunnels.

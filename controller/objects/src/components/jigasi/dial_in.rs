@@ -106,7 +106,7 @@ fn obstacle(model: &JitsiModel) -> Option<&'static str> {
 }
 
 fn has_shard_module(shard: &ShardModel, proxy: &ProxyModel) -> bool {
-    let is_in_proxies = proxy.config.get("shard_module").map_or(!proxy.has_custom_image, is_on);
+    let is_in_proxies = proxy.config.get("shard_module").is_none_or(is_on);
     is_in_proxies && with_shard_module(&WiredShard::new(shard, Vec::new())).is_ok()
 }
 

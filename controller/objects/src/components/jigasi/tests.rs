@@ -158,7 +158,6 @@ fn unsuitable_proxies_cause_a_warning_and_change_no_shard() {
         (json!({"config": {"front": {"accept_proxy": ["[::]:8080"]}}}), "PROXY protocol"),
         (json!({"config": {"routes": [{"allow": "192.0.2.0/24"}]}}), "a route"),
         (json!({"config": {"routes": [{"path": ["/*/http-bind"], "allow": "192.0.2.0/24"}]}}), "a route"),
-        (json!({"image": "roompin:old"}), "shard module"),
         (json!({"config": {"shard_module": "off"}}), "shard module"),
     ] {
         let jitsi = with_jigasi(&json!({"proxy": proxy}));

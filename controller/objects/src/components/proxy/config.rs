@@ -40,6 +40,10 @@ pub(super) fn config(model: &JitsiModel, proxy: &ProxyModel, has_room_key: bool)
             "shard_label": SHARD_LABEL,
             "state_label": SHARD_STATE_LABEL,
         }] },
+        "jitsi": { "domain": public_host(model) },
+        "rooms": { "fail_over_to_drained": true },
+        "tunnels": { "rejoin": rejoin(model, proxy) },
+        "shard_module": { "key_file": format!("/etc/roompin/shard/{SHARD_KEY_KEY}") },
         "probes": { "http": { "path": "/http-bind" } },
         "admin": { "address": format!("[::]:{ADMIN_PORT}"), "token_file": format!("/etc/roompin/admin/{ADMIN_TOKEN_KEY}") },
         "snapshot": { "path": "/var/lib/roompin/pins.snapshot" },
@@ -59,13 +63,6 @@ pub(super) fn config(model: &JitsiModel, proxy: &ProxyModel, has_room_key: bool)
     if trusted.len() <= MAX_TRUSTED_PROXIES {
         generated["front"] =
             json!({ "trusted_proxies": trusted.iter().filter_map(|text| network(text)).collect::<Vec<_>>() });
-    }
-
-    if !proxy.has_custom_image {
-        generated["jitsi"] = json!({ "domain": public_host(model) });
-        generated["rooms"] = json!({ "fail_over_to_drained": true });
-        generated["tunnels"] = json!({ "rejoin": rejoin(model, proxy) });
-        generated["shard_module"] = json!({ "key_file": format!("/etc/roompin/shard/{SHARD_KEY_KEY}") });
     }
 
     if has_room_key {

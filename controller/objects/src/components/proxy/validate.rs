@@ -120,7 +120,6 @@ fn proxy(settings: &ProxySpec, spec: &JitsiSpec, defaults: &Defaults, problems: 
 
     let source = Source::proxy(&spec.template, defaults);
     ProxyModel {
-        has_custom_image: settings.pod.image.is_some(),
         pod: pod::resolve("spec.proxy", &settings.pod, source, requests("100m", "128Mi"), problems),
         replicas,
         service_type,

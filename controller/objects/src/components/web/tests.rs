@@ -100,7 +100,6 @@ fn silent_rejoin_trusts_only_official_images_and_checks_others() {
         (json!({"domain": "m.org"}), json!({"muc_domains": ["muc.m.org"]})),
         (json!({"domain": "m.org", "web": custom}), json!(true)),
         (json!({"domain": "m.org", "web": custom, "proxy": {"config": {"jitsi": "off"}}}), json!(false)),
-        (json!({"domain": "m.org", "proxy": {"image": "example.org/roompin:old"}}), json!(null)),
     ] {
         let objects = build_jitsi(&jitsi_model(&from_spec(&spec)));
         let config = objects.config.unwrap().document();

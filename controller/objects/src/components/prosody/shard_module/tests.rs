@@ -49,11 +49,12 @@ fn only_the_main_prosody_and_the_proxies_get_the_key() {
 }
 
 #[test]
-fn custom_proxy_image_gets_no_shard_module_section() {
-    for (proxy, has_section) in [(json!({}), true), (json!({"image": "roompin:old"}), false)] {
-        let config = find(&all_objects(&jitsi(json!({"proxy": proxy}))), "ConfigMap", "meet-proxy-config");
-        assert_eq!(config.to_string().contains("shard_module"), has_section);
-    }
+fn proxy_image_does_not_change_the_configuration() {
+    let config = |proxy| find(&all_objects(&jitsi(json!({"proxy": proxy}))), "ConfigMap", "meet-proxy-config");
+    let mirrored = config(json!({"image": "mirror.example.org/roompin:1"}));
+
+    assert!(mirrored.to_string().contains("shard_module"));
+    assert_eq!(mirrored, config(json!({})));
 }
 
 #[test]
