@@ -763,7 +763,9 @@
   default: "`127.0.0.0/8`, `10.0.0.0/8`, `172.16.0.0/12`, `192.168.0.0/16`, `::1/128`, `fc00::/7`"
   values: networks
   haproxy: "`option forwardfor`"
-  about: Load balancers whose [forwarding headers](configuration/front.md#client-address) are trusted.
+  about: >-
+    Load balancers whose [forwarding headers](configuration/front.md#client-address) are trusted. With
+    `shards.kubernetes` in the proxy's own cluster, the default includes `100.64.0.0/10`.
 - path: front.accept_proxy
   shape: list
   values: addresses from `listen`

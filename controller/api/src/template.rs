@@ -77,7 +77,8 @@ pub struct ShardTemplate {
     /// have private addresses, or if your ingress has a public address. Your list replaces the default, so it must
     /// include the pod network and every ingress controller or load balancer. To use a different list for the proxies
     /// only, set `front.trusted_proxies` in `proxy.config`. Defaults to the loopback addresses, `10.0.0.0/8`,
-    /// `172.16.0.0/12`, `192.168.0.0/16`, `100.64.0.0/10` and `fc00::/7`.
+    /// `172.16.0.0/12`, `192.168.0.0/16`, `100.64.0.0/10` and `fc00::/7`, with which a claimed address passes no
+    /// `allow` rule of the proxies.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub trusted_proxies: Vec<String>,
 

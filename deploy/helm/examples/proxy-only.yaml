@@ -7,5 +7,3 @@ proxy:
     shards:
       kubernetes:
         - selector: app.kubernetes.io/component=web
-    # A meeting continues without a reload if its shard fails. This needs `jitsi.domain`.
-    tunnels: {rejoin: true}

@@ -122,10 +122,10 @@ proxy:
   # Number of proxy replicas.
   replicas: 2
   # Proxy configuration. See docs/reference/configuration.md. The chart sets `listen`, as well as the addresses and
-  # paths in `admin`, `cluster` and `snapshot`. It also changes the default of `log.format` to `json`. Unless you set
+  # paths in `admin`, `cluster` and `snapshot`. It also changes the default of `log.format` to `json`, and that of
+  # `jitsi.domain`, which turns on the meeting check and the silent rejoin, to `ingress.host`. Unless you set
   # `shards.static`, `shards.dns` or `shards.kubernetes`, every Service in the release's namespace with the label
-  # `app.kubernetes.io/component=web` is treated as a shard. To let browsers rejoin without a reload when their shard
-  # fails, set `{jitsi: {domain: meet.example.org}, tunnels: {rejoin: true}}`.
+  # `app.kubernetes.io/component=web` is treated as a shard.
   config: {}
   # Name of an existing Secret with the mesh key in `mesh.key`, the secret for room keys in `room.key` and the admin API
   # token in `token`. If empty, `helm install` generates them, and upgrades preserve them. Required if the chart is

@@ -80,6 +80,9 @@ pub const TRUSTED_PROXIES: [IpNet; 6] = [
     IpNet::V6(Ipv6Net::new_assert(Ipv6Addr::LOCALHOST, 128)),
     IpNet::V6(Ipv6Net::new_assert(Ipv6Addr::new(0xfc00, 0, 0, 0, 0, 0, 0, 0), 7)),
 ];
+/// The network of RFC 6598, which a proxy in a Kubernetes cluster trusts too. Many clusters give their pods, and so
+/// their ingress, addresses from it. Elsewhere, it holds the customers of an ISP.
+pub(crate) const SHARED_ADDRESS_SPACE: IpNet = IpNet::V4(Ipv4Net::new_assert(Ipv4Addr::new(100, 64, 0, 0), 10));
 
 /// The query parameter in which every Jitsi client sends the room's name.
 pub const ROOM_PARAMETER: &str = "room";

@@ -60,7 +60,10 @@ pub(crate) fn config(root: &mut Section<'_>) -> (Config, Extensions) {
     let mut front_section = root.section("front");
     let request_headers = front::request_headers(&mut front_section);
     let http2_keepalive = front_section.duration("http2_keepalive", defaults::HTTP2_KEEPALIVE, SECOND, HOUR);
-    let front = front::read(front_section, &listen, &routes);
+    let mut front = front::read(front_section, &listen, &routes);
+    if front.has_default_trust && shards.kubernetes.iter().any(|source| source.kubeconfig.is_none()) {
+        front.trusted_proxies.push(defaults::SHARED_ADDRESS_SPACE);
+    }
 
     let jitsi = Jitsi::read(root);
     let (probes, probe_ports) = probes::read(root.section("probes"), &shards, jitsi.as_ref());

@@ -92,6 +92,24 @@ fn proxy_reads_the_existing_shard_key() {
 }
 
 #[test]
+fn meeting_check_uses_the_host_of_the_ingress_unless_the_values_say_otherwise() {
+    for (host, config, expected) in [
+        ("a.org", "{}", json!({"domain": "a.org"})),
+        ("a.org", "{jitsi: {path: /video}}", json!({"domain": "a.org", "path": "/video"})),
+        ("a.org", "{jitsi: {domain: b.org}}", json!({"domain": "b.org"})),
+        ("a.org", "{jitsi: off}", json!(false)),
+        ("*.a.org", "{}", Value::Null),
+    ] {
+        let ingress = format!("{{enabled: true, host: '{host}'}}");
+        let values = format!("proxy: {{enabled: true, existingSecret: a, ingress: {ingress}, config: {config}}}");
+        let objects = template(&values, &[]).unwrap();
+
+        let text = of_kind(&objects, "ConfigMap")[0]["data"]["roompin.yaml"].as_str().unwrap();
+        assert_eq!(serde_saphyr::from_str::<Value>(text).unwrap()["jitsi"], expected, "{host} {config}");
+    }
+}
+
+#[test]
 fn operators_and_sidecars_have_separate_keys() {
     let rest = "rest: {keySecret: operators, sidecarKeySecret: sidecars}";
     let objects =

@@ -7,12 +7,14 @@
       "listen" "[::]:8080"
       "admin" (dict "address" "[::]:9090" "token_file" "/etc/roompin/secrets/token")
       "cluster" (dict "listen" "[::]:7946" "key_file" "/etc/roompin/secrets/mesh.key"
-                      "peers" (list (printf "%s-mesh.%s.svc:7946" $name .Release.Namespace)))
-      "snapshot" (dict "path" "/var/lib/roompin/pins.snapshot") }}
+                      "peers" (list (printf "%s-mesh.%s.svc:7946" $name .Release.Namespace))) }}
 {{- if $p.existingShardKeySecret }}
 {{- $_ := set $forced "shard_module" (dict "key_file" "/etc/roompin/secrets/shard.key") }}
 {{- end }}
 {{- $default := dict "log" (dict "format" "json") }}
+{{- if and $p.ingress.host (not (hasPrefix "*" $p.ingress.host)) (kindIs "map" (dig "jitsi" dict $p.config)) }}
+{{- $_ := set $default "jitsi" (dict "domain" $p.ingress.host) }}
+{{- end }}
 {{- $generatesRoomKey := false }}
 {{- if $p.existingSecret }}
 {{- if or $p.existingMeshKeySecret $p.existingAdminTokenSecret }}
@@ -29,6 +31,10 @@
 {{- $_ := set $default "shards" (dict "kubernetes" (list (dict "selector" "app.kubernetes.io/component=web"))) }}
 {{- end }}
 {{- $config := mergeOverwrite $default (deepCopy $p.config) $forced }}
+{{- /* Only the volume is writable. */}}
+{{- if kindIs "map" $config.snapshot }}
+{{- $_ := set $config.snapshot "path" "/var/lib/roompin/pins" }}
+{{- end }}
 apiVersion: v1
 kind: ServiceAccount
 metadata:

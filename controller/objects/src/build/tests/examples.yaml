@@ -348,12 +348,7 @@
       - namespace: default
         selector: apps.jit.si/shard-state,apps.jit.si/jitsi=jitsi-sample
         port: http
-        shard_label: apps.jit.si/shard
-        state_label: apps.jit.si/shard-state
-    # nginx serves pages even when Prosody is down, so the health check uses the BOSH path.
-    probes: {http: {path: /http-bind}}
     admin: {address: "[::]:9090", token_file: /etc/roompin/admin/token}
-    snapshot: {path: /var/lib/roompin/pins.snapshot}
     cluster:
       listen: "[::]:7946"
       peers: ["jitsi-sample-proxy-mesh.default.svc.cluster.local:7946"]
@@ -440,10 +435,6 @@
   spec: {trustedProxies: [100.64.0.1/10, 192.0.2.1]}
   config: {front: {trusted_proxies: [100.64.0.0/10, 192.0.2.1]}}
   prosody: {env: {PROSODY_TRUSTED_PROXIES: "100.64.0.1/10,192.0.2.1"}}
-
-- why: by default, proxies and shards trust the same networks
-  config:
-    front: {trusted_proxies: [127.0.0.1, "::1", 10.0.0.0/8, 172.16.0.0/12, 192.168.0.0/16, 100.64.0.0/10, "fc00::/7"]}
 
 - why: proxy.config overrides trustedProxies
   spec: {trustedProxies: [100.64.0.0/10], proxy: {config: {front: {trusted_proxies: [192.0.2.1]}}}}

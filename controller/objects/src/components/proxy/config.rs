@@ -1,7 +1,8 @@
 //! The configuration file of the proxies.
 
-use controller_api::{JITSI_LABEL, SHARD_LABEL, SHARD_STATE_LABEL};
+use controller_api::{JITSI_LABEL, SHARD_STATE_LABEL};
 use ipnet::IpNet;
+use proxy_config::defaults::DRAIN_WINDOW;
 use serde_json::{Map, Value, json};
 
 use super::common::ADMIN_PORT;
@@ -9,7 +10,6 @@ use crate::{
     checks::syntax,
     model::{Component, JitsiModel, ProxyModel},
     resources::{
-        env,
         labels::name,
         secrets::{ADMIN_TOKEN_KEY, MESH_KEY_KEY, ROOM_KEY_KEY, SHARD_KEY_KEY},
     },
@@ -17,9 +17,6 @@ use crate::{
 
 pub(super) const HTTP_PORT: i32 = 8080;
 pub(super) const MESH_PORT: i32 = 7946;
-/// Seconds for which a terminating proxy reports not ready but keeps serving, so that load balancers have time to
-/// remove it.
-pub(super) const DRAIN_DELAY_SECONDS: u64 = 5;
 
 /// Maximum number of entries in `front.trusted_proxies`. The proxy refuses to start with more.
 pub(super) const MAX_TRUSTED_PROXIES: usize = 1024;
@@ -37,30 +34,25 @@ pub(super) fn config(model: &JitsiModel, proxy: &ProxyModel, has_room_key: bool)
             "namespace": model.namespace,
             "selector": format!("{SHARD_STATE_LABEL},{JITSI_LABEL}={}", model.name),
             "port": "http",
-            "shard_label": SHARD_LABEL,
-            "state_label": SHARD_STATE_LABEL,
         }] },
         "jitsi": { "domain": public_host(model) },
-        "rooms": { "fail_over_to_drained": true },
-        "tunnels": { "rejoin": rejoin(model, proxy) },
         "shard_module": { "key_file": format!("/etc/roompin/shard/{SHARD_KEY_KEY}") },
-        "probes": { "http": { "path": "/http-bind" } },
         "admin": { "address": format!("[::]:{ADMIN_PORT}"), "token_file": format!("/etc/roompin/admin/{ADMIN_TOKEN_KEY}") },
-        "snapshot": { "path": "/var/lib/roompin/pins.snapshot" },
         "cluster": {
             "listen": format!("[::]:{MESH_PORT}"),
             "peers": [format!("{}.{}.svc.{}:{MESH_PORT}", mesh_name(model), model.namespace, proxy.cluster_domain)],
             "key_file": format!("/etc/roompin/mesh/{MESH_KEY_KEY}"),
         },
-        "shutdown": {
-            "drain_delay": format!("{DRAIN_DELAY_SECONDS}s"),
-            "drain_window": format!("{}s", proxy.drain_window.as_secs()),
-        },
         "log": { "format": "json" },
     });
 
-    let trusted = &model.sample.trusted_proxies;
-    if trusted.len() <= MAX_TRUSTED_PROXIES {
+    if proxy.drain_window != DRAIN_WINDOW {
+        generated["shutdown"] = json!({ "drain_window": format!("{}s", proxy.drain_window.as_secs()) });
+    }
+
+    // A copy of the default list would count as the operator's, and let any private host choose its address.
+    let trusted = &model.template.trusted_proxies;
+    if (1..=MAX_TRUSTED_PROXIES).contains(&trusted.len()) {
         generated["front"] =
             json!({ "trusted_proxies": trusted.iter().filter_map(|text| network(text)).collect::<Vec<_>>() });
     }
@@ -85,29 +77,6 @@ fn public_host(model: &JitsiModel) -> &str {
         syntax::host_name(name) && port.parse::<u16>().is_ok()
     };
     host.filter(is_valid).unwrap_or(&model.sample.domain)
-}
-
-/// Returns the value of `tunnels.rejoin`. With a custom web image, the proxies find out whether its application can
-/// rejoin, which they can do only with the meeting check.
-fn rejoin(model: &JitsiModel, proxy: &ProxyModel) -> Value {
-    match rejoin_domain(model) {
-        Some(domain) => json!({ "muc_domains": [domain] }),
-        None => json!(proxy.config.get("jitsi").is_none_or(Value::is_object)),
-    }
-}
-
-/// Returns the MUC domain for `tunnels.rejoin`, or `None` unless the web image has the tag of an official release.
-///
-/// Every official release that the controller accepts can rejoin a room without the participant noticing. An older web
-/// application would end the meeting instead.
-fn rejoin_domain(model: &JitsiModel) -> Option<String> {
-    let shard = &model.sample;
-    let (_, tag) = shard.web.pod.image.rsplit('/').next()?.split_once(':')?;
-    let domain =
-        shard.variables.get("XMPP_MUC_DOMAIN").cloned().unwrap_or_else(|| format!("muc.{}", env::xmpp_domain(shard)));
-
-    let is_official = tag.starts_with("stable") || tag.starts_with("unstable");
-    Some(domain.to_ascii_lowercase()).filter(|domain| is_official && syntax::host_name(domain))
 }
 
 /// Returns the network with its host bits cleared. nginx ignores host bits, but the proxy rejects a network that has

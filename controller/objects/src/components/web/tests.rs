@@ -91,20 +91,3 @@ fn config_js_has_the_rejoin_script_and_names_no_shard() {
         assert_eq!(variables["DEPLOYMENTINFO_SHARD"].as_str().unwrap_or_default(), "");
     }
 }
-
-#[test]
-fn silent_rejoin_trusts_only_official_images_and_checks_others() {
-    let custom = json!({"image": "example.org/web:2"});
-
-    for (spec, expected) in [
-        (json!({"domain": "m.org"}), json!({"muc_domains": ["muc.m.org"]})),
-        (json!({"domain": "m.org", "web": custom}), json!(true)),
-        (json!({"domain": "m.org", "web": custom, "proxy": {"config": {"jitsi": "off"}}}), json!(false)),
-    ] {
-        let objects = build_jitsi(&jitsi_model(&from_spec(&spec)));
-        let config = objects.config.unwrap().document();
-
-        let config: Value = serde_saphyr::from_str(config["data"]["roompin.yaml"].as_str().unwrap()).unwrap();
-        assert_eq!(config["tunnels"]["rejoin"], expected, "{spec}");
-    }
-}
