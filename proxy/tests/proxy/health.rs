@@ -9,6 +9,7 @@ mod failover;
 mod init;
 mod joins;
 mod meetings;
+mod new_site;
 mod process;
 mod replicas;
 mod shard;
