@@ -8,6 +8,7 @@ mod carried;
 mod entry;
 mod fitness;
 mod input;
+mod logins;
 mod names;
 mod newcomers;
 mod overrides;
@@ -41,6 +42,7 @@ pub(crate) use self::{carried::CarriedEntry, names::References};
 pub use self::{
     entry::MAX_SILENCE,
     input::{ByKind, Diagnosis, ProbeFailure, ProbeKind, RegistrySettings, ShardEvent, ShardInput, Sign},
+    logins::Logins,
     names::MAX_SHARD_NAMES,
     overrides::ShardOverride,
     sources::{Binding, Bindings, NameConflict, PREVIOUS_PROCESS},
@@ -67,6 +69,7 @@ pub struct Registry {
     next_refresh: Timestamp,
     /// The verdict of the meeting check that is assumed for a newly discovered shard until it has been checked.
     pub(crate) initial_fitness: Fitness,
+    pub(crate) logins: Logins,
     /// Whether drained shards are the last resort for the rooms of failed shards.
     has_last_resort: bool,
     /// The shards that must not be a last resort, by the name of the component that objects.
@@ -92,6 +95,7 @@ impl Registry {
             sources: Sources::default(),
             next_refresh: Timestamp(0),
             initial_fitness: Fitness::Fit,
+            logins: Logins::default(),
             has_last_resort: false,
             barred: BTreeMap::new(),
             tunnels: References::default(),

@@ -57,7 +57,7 @@ use crate::{
     pin::DeciderId,
     placement::{self, Candidate},
     preference::{Missed, Preference, Releases, Rules},
-    registry::{Registry, RegistrySettings, ShardEvent, ShardInput},
+    registry::{Logins, Registry, RegistrySettings, ShardEvent, ShardInput},
     replica::ReplicaId,
     room::{RoomKey, RoomName},
     shard::{Label, ShardId, ShardName, ShardState},
@@ -202,6 +202,21 @@ impl Router {
         let events = registry.set_fitness(shards, now);
         self.publish(&registry);
         events
+    }
+
+    /// Replaces what is known about the shards' logins. A shard that is more open than the floor, or than another shard
+    /// that has not been withdrawn, gets no new rooms.
+    pub fn set_logins(&self, logins: Logins) -> Vec<ShardEvent> {
+        let mut registry = self.registry();
+        let events = registry.set_logins(logins);
+        self.publish(&registry);
+        events
+    }
+
+    /// Returns what [`Self::set_logins`] has last set.
+    #[must_use]
+    pub fn logins(&self) -> Logins {
+        self.registry().logins.clone()
     }
 
     /// Records that the Prosody of each of these shards has sent something, by any path and however late. A slow shard

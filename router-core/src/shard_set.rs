@@ -1,6 +1,7 @@
 //! An immutable snapshot of all shards, shared by all readers.
 
 mod fitness;
+mod protection;
 mod votes;
 
 use std::{
@@ -12,7 +13,11 @@ use std::{
 use serde::{Deserialize, Serialize};
 
 pub(crate) use self::fitness::Responsiveness;
-pub use self::{fitness::Fitness, votes::Votes};
+pub use self::{
+    fitness::Fitness,
+    protection::{Protection, ProtectionRange, Stricter},
+    votes::Votes,
+};
 
 use crate::{
     agent_check::{AgentAdmin, AgentWeight},
@@ -66,6 +71,8 @@ pub struct Shard {
     pub check_problem: Option<String>,
     /// The verdict of this replica's meeting check.
     pub fitness: Fitness,
+    /// What the login is more open than. If it is set, the shard keeps its rooms, but gets no others.
+    pub stricter: Option<Stricter>,
     /// Port of the shard's agent check, if it has one.
     pub agent_port: Option<u16>,
     /// Release and region, if the discovery source provides them.

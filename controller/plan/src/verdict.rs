@@ -32,6 +32,7 @@ pub struct RoutedShard {
     present: Option<bool>,
     /// `None` if the check is off, or if the proxy is of an earlier release.
     meeting_check: Option<MeetingCheck>,
+    stricter_shard: Option<String>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
@@ -61,7 +62,7 @@ pub struct Finding {
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Verdict {
-    /// Every proxy that has responded does.
+    /// Every proxy that has responded does, or will once the shards with a stricter login drain.
     Accepted,
     /// That is not known, or the shard is only slow, new or not in service. The text gives the reason.
     Unconfirmed(String),
@@ -188,7 +189,13 @@ impl ProxyView {
             }
         }
 
+        // If the spec weakens the login, the new shard gets rooms only once the old ones drain, and they wait for it.
+        let awaits_old_shards = shard.stricter_shard.is_some()
+            && shard.discovery == ShardState::Ready
+            && shard.meeting_check == Some(MeetingCheck::Passed);
+
         match shard.state {
+            ShardState::Draining if awaits_old_shards => Verdict::Accepted,
             ShardState::Down if shard.discovery != ShardState::Down => Verdict::Refused(shard.why.clone()),
             ShardState::Down | ShardState::Draining => Verdict::Unconfirmed(shard.why.clone()),
             ShardState::Ready if shard.meeting_check == Some(MeetingCheck::Pending) => {
@@ -234,6 +241,8 @@ mod tests {
         for (a, b, expected) in [
             (&working, &failed, "accepted"),
             (&failed, &failed, "accepted"),
+            (&json!({"state": "draining", "stricter_shard": "b"}), &working, "accepted"),
+            (&json!({"state": "draining", "stricter_shard": "b", "discovery": "draining"}), &working, "unconfirmed"),
             (&json!({"meeting_check": null}), &working, "accepted"),
             (&json!({"meeting_check": {"result": "pending"}}), &working, "unconfirmed"),
             (&json!({"state": "draining", "why": "it is slow"}), &working, "unconfirmed"),

@@ -22,7 +22,7 @@ mod survey;
 mod upgrade;
 
 use std::{
-    collections::HashMap,
+    collections::{BTreeMap, HashMap},
     net::SocketAddr,
     sync::Arc,
     time::{Duration, Instant},
@@ -32,7 +32,10 @@ use arc_swap::{ArcSwap, ArcSwapOption};
 use parking_lot::Mutex;
 use proxy_config::{Config, Extensions, Jitsi};
 use proxy_routing::routing::Routing;
-use router_core::{shard::ShardName, shard_set::Fitness};
+use router_core::{
+    shard::ShardName,
+    shard_set::{Fitness, ProtectionRange},
+};
 use tokio::{
     sync::{Notify, watch},
     task::AbortHandle,
@@ -63,6 +66,8 @@ pub struct MeetingCheck {
     shards: Mutex<HashMap<ShardName, CheckedShard>>,
     /// The previous process's results for the shards that are not checked yet.
     carried: Mutex<HashMap<ShardName, CarriedCheck>>,
+    /// The protection that was saved before a restart, for the shards that are not assessed yet.
+    restored: Mutex<BTreeMap<ShardName, ProtectionRange>>,
     /// It is replaced only while `shards` is locked.
     rejoin: ArcSwap<RejoinPolicy>,
     /// The time at which an operator last requested new results.
@@ -88,6 +93,11 @@ struct CheckedShard {
 }
 
 impl MeetingCheck {
+    /// Creates the state of a process that knows the shards' protection from before a restart.
+    pub fn restoring(protection: BTreeMap<ShardName, ProtectionRange>) -> Self {
+        Self { restored: Mutex::new(protection), ..Self::default() }
+    }
+
     /// Returns whether a `Host` header names `jitsi.domain`.
     pub(crate) fn is_domain(&self, host: &[u8]) -> bool {
         self.settings.load().as_ref().is_some_and(|jitsi| host.eq_ignore_ascii_case(jitsi.domain.as_bytes()))
@@ -137,6 +147,11 @@ impl MeetingCheck {
 
     pub fn assessment(&self, shard: &ShardName) -> Option<Arc<Assessment>> {
         self.shards.lock().get(shard)?.assessment.clone()
+    }
+
+    fn protection(&self, shard: &ShardName) -> Option<ProtectionRange> {
+        let assessment = self.shards.lock().get(shard)?.assessment.clone();
+        assessment.map_or_else(|| self.restored.lock().get(shard).copied(), |assessment| assessment.protection)
     }
 
     pub fn audit(&self, shard: &ShardName) -> Arc<Audit> {

@@ -12,6 +12,7 @@ mod file;
 mod format;
 #[cfg(any(fuzzing, test, feature = "testing"))]
 pub mod fuzzing;
+pub mod logins;
 mod overrides;
 mod scan;
 #[cfg(test)]
@@ -235,6 +236,7 @@ impl SnapshotWriter {
                 staged.commit()?;
                 addresses::save(&self.path, &self.router.shards())?;
                 bindings::save(&self.path, self.router.bindings())?;
+                logins::save(&self.path, self.router.logins().shards)?;
                 Ok(Written { pins, bytes })
             }
             Err(error) => {

@@ -33,6 +33,7 @@ use proxy_routing::{
         probe::{FailureReports, ProberHandle},
         updates::{self, ShardUpdates},
     },
+    snapshot,
     tunnel_registry::Tunnels,
 };
 use proxy_status::admin::ReloadRequest;
@@ -153,7 +154,8 @@ impl Components {
         let discovery_events = updates::discovery_events(metrics, &readiness, *clock);
         let media = media.map(|port| (port, MediaParts::new(metrics, *clock, &readiness, &discovery_events)));
 
-        let meeting_check = Arc::new(MeetingCheck::default());
+        let logins = config.snapshot.as_ref().map(|it| snapshot::logins::load(&it.path));
+        let meeting_check = Arc::new(MeetingCheck::restoring(logins.unwrap_or_default()));
         meeting_check.configure(config, &extensions, &routing);
         takeover.import(&state::early_owners(&meeting_check), *clock);
 

@@ -16,6 +16,7 @@ fn shards(list: &[(&str, u32)]) -> ShardSet {
         check_problem: None,
         is_diagnosed: false,
         fitness: crate::shard_set::Fitness::Fit,
+        stricter: None,
         id: ShardId(id),
         name: name.clone(),
         addresses: Arc::from(["127.0.0.1:80".parse().unwrap()]),

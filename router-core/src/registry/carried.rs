@@ -29,6 +29,7 @@ impl Registry {
             names: _,
             replica: _,
             initial_fitness: _,
+            logins: _,
             has_last_resort: _,
             barred: _,
             // These are derived.

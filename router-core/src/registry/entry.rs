@@ -22,7 +22,7 @@ use crate::{
     agent_check::{AgentHealth, AgentReply, MAX_WEIGHT},
     placement,
     shard::{Labels, ShardId, ShardName, ShardSpec, ShardState},
-    shard_set::{Fitness, ReportedAgentState, Responsiveness},
+    shard_set::{Fitness, ReportedAgentState, Responsiveness, Stricter},
     time::Timestamp,
 };
 
@@ -49,6 +49,7 @@ pub(super) struct ShardRecord {
     is_diagnosed: bool,
     /// `None` until the shard is discovered.
     pub(super) fitness: Option<Fitness>,
+    pub(super) stricter: Option<Stricter>,
     /// Time of Prosody's last response while a check times out, or the time at which that began.
     silent_since: Option<Timestamp>,
     /// Time until which the shard counts as slow although its checks pass.
@@ -99,6 +100,7 @@ impl ShardRecord {
             diagnosis: None,
             is_diagnosed: false,
             fitness: None,
+            stricter: None,
             silent_since: None,
             slow_until: Timestamp(0),
             responsiveness: Responsiveness::Prompt,

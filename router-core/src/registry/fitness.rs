@@ -76,7 +76,8 @@ impl Registry {
             };
         }
 
-        // This comes first, because it determines whether a shard that is no longer listed is in service.
+        // These come first, because they determine whether a shard that is too open or no longer listed is in service.
+        self.compare_logins();
         let is_listed = self.in_service().any(|entry| entry.is_listed() && !entry.cannot_start_meetings());
         self.entries.values_mut().for_each(|entry| entry.has_listed_alternative = is_listed);
 

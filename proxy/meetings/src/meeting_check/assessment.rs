@@ -7,7 +7,7 @@ use std::{
 };
 
 use proxy_config::{Jitsi, Login};
-use router_core::shard_set::Fitness;
+use router_core::shard_set::{Fitness, Protection, ProtectionRange};
 use serde::{Deserialize, Serialize};
 
 use super::{
@@ -34,6 +34,8 @@ pub struct Assessment {
     pub access: Option<Access>,
     /// Whether a guest can start a meeting although the shard has a login.
     pub guests_can_start: Option<bool>,
+    /// How well the login keeps strangers out.
+    pub protection: Option<ProtectionRange>,
     /// How the shard is known to admit more clients than `jitsi.login` and `jitsi.guests` allow, if it is.
     pub exposure: Option<String>,
     /// Like `exposure`, but inferred from the shard's configuration. A plugin that we do not know may close the gap.
@@ -75,6 +77,7 @@ impl Assessment {
         this.assess_jicofo(health);
         this.assess_bridges(health);
         this.assess_login(jitsi, health, previous);
+        this.assess_protection(health);
         if let Some(previous) = previous {
             this.keep_unseen_faults(previous);
         }
@@ -168,6 +171,46 @@ impl Assessment {
         self.has_other_login = has_changed || previous.is_some_and(|previous| previous.has_other_login);
     }
 
+    /// Evidence that the shard is more open counts at once. Evidence that it is stricter counts only while its
+    /// WebSocket works, because a broken guest domain also keeps guests out.
+    fn assess_protection(&mut self, health: Option<&Health>) {
+        let Some(access) = self.access else { return };
+
+        let (current, possible) = match (access.login, access.guests) {
+            (Login::Open, _) => (Protection::Open, Protection::Open),
+            (_, false) => (Protection::NoGuests, Protection::NoGuests),
+            _ => self.protection_from_guests(health),
+        };
+        let proven = if self.websocket == Some(false) { Protection::Open } else { current };
+        self.protection = Some(ProtectionRange { proven, possible });
+    }
+
+    /// Keeps what was proven earlier, as far as it is still possible, so that it lasts through the shard's failure.
+    pub(super) fn keep_protection(&mut self, earlier: Option<ProtectionRange>) {
+        let Some(earlier) = earlier else { return };
+        let range = self.protection.get_or_insert(earlier);
+        range.proven = range.proven.max(earlier.proven.min(range.possible));
+    }
+
+    /// Returns the least and the most protection that a shard with a login and guests may have.
+    fn protection_from_guests(&self, health: Option<&Health>) -> (Protection, Protection) {
+        use Protection::{GuestsStart, HostByJicofo, HostByPlugin};
+
+        if self.seen.jicofo_has_login == Some(true) {
+            return (HostByJicofo, HostByJicofo);
+        }
+        if self.guests_can_start == Some(true) {
+            return (GuestsStart, GuestsStart);
+        }
+
+        match (health.map(|health| health.has("waits_for_host")), self.seen.jicofo_denies_login) {
+            (Some(true), _) => (HostByPlugin, HostByJicofo),
+            (_, false) => (GuestsStart, HostByJicofo),
+            (None, true) => (GuestsStart, HostByPlugin),
+            (Some(false), true) => (GuestsStart, GuestsStart),
+        }
+    }
+
     /// Returns the login with which other shards are compared, unless it is itself in doubt.
     pub(super) fn trusted_login(&self) -> Option<u64> {
         if self.exposure.is_some() || self.suspicion.is_some() { None } else { self.login_hash }
@@ -236,6 +279,12 @@ fn hash(value: impl Hash) -> u64 {
 fn hash_login_settings(health: &Health) -> u64 {
     let flags = ["token_verification", "tokens_without_room", "waits_for_host"].map(|flag| health.has(flag));
     hash((&health.authentication, &health.settings, flags))
+}
+
+/// Returns the protection that `jitsi.login` demands beyond a login. A password is only ever requested from a host, so
+/// it protects nothing if guests need none. Tokens can also serve just to identify moderators.
+pub(super) fn floor(jitsi: &Jitsi) -> Protection {
+    if jitsi.login == Some(Login::Password) { Protection::HostByPlugin } else { Protection::Open }
 }
 
 /// Returns the value of `jitsi.login`, unless the site may be open.
@@ -325,6 +374,27 @@ mod tests {
         let beside_exposed = next(Login::Jwt, Some(&matched), Some(&next(Login::Open, None, None)));
         let changed = next(Login::Password, Some(&matched), None);
         assert_eq!([alone, matched, beside_exposed, changed].map(|it| it.has_other_login), [true, false, false, true]);
+    }
+
+    #[test]
+    fn protection_is_proven_by_a_working_login_and_outlasts_a_failure() {
+        use Protection::{NoGuests, Open};
+        let mut earlier = None;
+
+        for (login, connection_fault, expected) in [
+            (Login::Password, Some(Fault::UnknownDomain("guest.meet.test".into())), Open),
+            (Login::Password, None, NoGuests),
+            (Login::Password, Some(Fault::Handshake(502)), NoGuests),
+            (Login::Open, Some(Fault::Handshake(502)), Open),
+        ] {
+            let access = Some(Access { login, guests: login == Login::Open });
+            let seen = Observation { access, connection_fault, ..Observation::default() };
+            let mut shard = Assessment::new(&Jitsi::default(), Arc::new(seen), None, None);
+            shard.keep_protection(earlier);
+
+            assert_eq!(shard.protection.unwrap().proven, expected, "{shard:?}");
+            earlier = shard.protection;
+        }
     }
 
     #[test]

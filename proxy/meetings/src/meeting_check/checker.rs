@@ -12,6 +12,7 @@ use proxy_routing::{
     shards::{connect::Connector, updates::ShardUpdates},
 };
 use router_core::{
+    registry::Logins,
     shard::{ShardName, ShardState},
     shard_set::{Fitness, Shard},
 };
@@ -22,7 +23,7 @@ use tokio::{
 
 use super::{
     CheckedShard, MeetingCheck,
-    assessment::Assessment,
+    assessment::{self, Assessment},
     audit::{self, Audit, Auditor, Scope},
     carried::CarriedCheck,
     client,
@@ -201,7 +202,7 @@ impl Checker {
         let is_site_served = self.state.is_site_served();
         self.state.update_rejoin(None);
 
-        let in_service = set.iter().filter(|shard| !shard.is_withdrawn());
+        let in_service = set.iter().filter(|shard| !shard.is_withdrawn() && shard.stricter.is_none());
         let logins = in_service.filter_map(|shard| self.state.assessment(&shard.name)?.trusted_login()).collect();
 
         let change = |shard: &Shard| {
@@ -224,6 +225,11 @@ impl Checker {
         let doubtful = names.filter(|name| self.state.assessment(name).is_some_and(|it| it.has_other_login));
         self.updates.publish(&router.bar_from_last_resort("the meeting check", doubtful.cloned().collect()));
 
+        // This comes before the fitness, which may be what has kept rooms from a new shard so far.
+        let protection = |shard: &Shard| Some((shard.name.clone(), self.state.protection(&shard.name)?));
+        let floor = self.state.settings.load().as_deref().map(assessment::floor).unwrap_or_default();
+        self.updates.publish(&router.set_logins(Logins { floor, shards: set.iter().filter_map(protection).collect() }));
+
         if !changes.is_empty() {
             self.updates.publish(&router.set_fitness(changes, clock.now()));
         }
@@ -244,6 +250,8 @@ impl Checker {
 
         let mut assessment =
             Assessment::new(&jitsi, checked.observation.clone()?, report.as_deref(), checked.assessment.as_deref());
+        let restored = self.state.restored.lock().remove(&shard.name);
+        assessment.keep_protection(checked.assessment.as_ref().map_or(restored, |previous| previous.protection));
         assessment.compare_login(logins);
         if is_site_served {
             assessment.expect_site();

@@ -26,6 +26,7 @@ impl Carry for MeetingCheck {
             verification: _,
             // These belong to one process.
             carried: _,
+            restored: _,
             requested: _,
             round: _,
             urgent: _,

@@ -5,6 +5,7 @@ use std::{
     time::Duration,
 };
 
+use proxy_meetings::meeting_check::Assessment;
 use router_core::shard::ShardState;
 
 use super::{
@@ -30,15 +31,14 @@ pub(super) fn check(facts: &Facts<'_>, found: &mut Vec<Finding>) {
     let in_service = || facts.shards.iter().filter(|it| !it.shard.is_withdrawn() && it.shard.state != ShardState::Down);
     let group = |value: &dyn Fn(&ShardFacts<'_>) -> Option<String>| group_by(in_service(), value);
 
-    let logins = group(&|it| Some(it.assessment.as_ref()?.access?.to_string()));
-    let in_jicofo =
-        group(&|it| Some(if it.assessment.as_ref()?.seen.jicofo_has_login? { "enabled" } else { "disabled" }.into()));
+    // A shard that is more open than another has a finding of its own.
+    let login = |value: &dyn Fn(&Assessment) -> Option<String>| {
+        group(&|it| value(it.assessment.as_deref().filter(|_| it.shard.stricter.is_none())?))
+    };
+    let logins = login(&|it| Some(it.access?.to_string()));
+    let in_jicofo = login(&|it| Some(if it.seen.jicofo_has_login? { "enabled" } else { "disabled" }.into()));
     if let Some(cause) = describe("the login", &logins).or_else(|| describe("Jicofo's authentication", &in_jicofo)) {
-        let mut cure = String::from("Configure the same login on all shards.");
-        if facts.settings.jitsi.as_ref().is_none_or(|jitsi| jitsi.login.is_none()) {
-            cure += " Set jitsi.login to it, so that a more open shard gets no rooms.";
-        }
-        found.push(login_problem(cause, cure));
+        found.push(login_problem(cause, "Configure the same login on all shards."));
     }
 
     // The domains must be equal, because a browser may load the page from one shard and connect to another.

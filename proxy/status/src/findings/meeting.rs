@@ -7,6 +7,7 @@ use proxy_meetings::{
     meeting_check::{Assessment, Fault, Obstacle, Pairing, PairingFinding, SiteConfig},
     shard_module::Health,
 };
+use router_core::shard_set::{Protection, Stricter};
 
 use super::{
     Finding, Settings,
@@ -17,7 +18,8 @@ use super::{
 
 /// Grace period for an unverified login, in which the meeting check verifies it again after nginx or Prosody restarts.
 const VERIFICATION_DELAY: Duration = Duration::from_secs(5);
-/// Grace period for a suspected login, because a Jicofo that is starting seems to require none.
+/// Grace period for a login that seems too open. A Jicofo that is starting seems to require none, and in a rollout the
+/// old shards drain a moment after the first new one works.
 const SUSPICION_DELAY: Duration = Duration::from_secs(10);
 /// Grace period for the faults of a slow shard, whose Jicofo may only be catching up.
 const OVERLOAD_DELAY: Duration = Duration::from_secs(15);
@@ -109,24 +111,12 @@ fn check_login(jitsi: &Jitsi, facts: &ShardFacts<'_>, shard: &Assessment, found:
     }
 
     let Some(access) = shard.access else { return };
-    let lacks_guests = jitsi.guests == Some(true) && !access.guests && shard.seen.site.knows("hosts.anonymousdomain");
-    if let Some(stated) = jitsi.login.filter(|stated| *stated != access.login || lacks_guests) {
-        let guests = if lacks_guests { " with guests" } else { "" };
-        let cause = format!("its login is {access}, but the jitsi section says {}{guests}", stated.as_str());
-        let cure = if stated == access.login {
-            "Give Prosody a guest domain, and name it as hosts.anonymousdomain in config.js. If the site has no guests, \
-             set jitsi.guests to false.".into()
-        } else {
-            format!(
-                "Correct Prosody's authentication. If the login has changed on purpose, set jitsi.login to {} in the \
-                 proxy's configuration, check jitsi.guests, and reload.",
-                access.login.as_str()
-            )
-        };
-        found.push(login_problem(cause, cure));
-    }
-
-    if let Some(suspicion) = &shard.suspicion {
+    if let Some(stricter) = &facts.shard.stricter {
+        // A shard that is being replaced keeps its old login until its meetings end.
+        if !facts.shard.is_withdrawn() {
+            found.push(too_open(shard, stricter));
+        }
+    } else if let Some(suspicion) = &shard.suspicion {
         let cure = "Try it in a browser. If they can, enable authentication in jicofo.conf, or use muc_wait_for_host \
                     with a guest domain and without allow_empty_token. If another plugin holds guests back, remove \
                     jitsi.login. Meanwhile, the shard keeps its rooms, and gets new ones only if no other shard passes.";
@@ -149,6 +139,28 @@ fn check_login(jitsi: &Jitsi, facts: &ShardFacts<'_>, shard: &Assessment, found:
         let cause = "Prosody has a guest domain that config.js does not name, so browsers ask everybody to log in";
         found.push(Warning.finding("login", cause, "Set hosts.anonymousdomain, or remove that VirtualHost."));
     }
+}
+
+fn too_open(shard: &Assessment, stricter: &Stricter) -> Finding {
+    let gap = match shard.protection.map(|range| range.possible) {
+        Some(Protection::Open) => "it requires no login",
+        Some(Protection::GuestsStart) => "guests can start meetings",
+        Some(Protection::HostByPlugin) => "its Jicofo requires no login",
+        _ => "it admits guests",
+    };
+    let cause = format!("{gap}, so it is more open than {} and gets no new rooms", stricter.name());
+
+    let cure = match stricter {
+        Stricter::Configuration => {
+            "Enable authentication in jicofo.conf, or use muc_wait_for_host with a guest domain. \
+                                    If another plugin holds guests back, remove jitsi.login."
+        }
+        Stricter::Shard(_) => {
+            "Configure the same login on all shards, and restart Prosody and Jicofo. If you are \
+                               removing the login, drain the shards that still have it."
+        }
+    };
+    login_problem(cause, cure).after(SUSPICION_DELAY)
 }
 
 fn check_urls(jitsi: &Jitsi, site: &SiteConfig, found: &mut Vec<Finding>) {

@@ -35,7 +35,7 @@ pub(super) struct Survival {
 /// Returns whether a shard would take rooms if the others failed. A slow one does so only then.
 pub(crate) fn is_destination(shard: &Shard) -> bool {
     let is_working = shard.state != ShardState::Down && shard.fitness.allows_meetings() && !shard.is_silent();
-    let is_only_slow = shard.slowness().is_some() && is_working && !shard.is_withdrawn();
+    let is_only_slow = shard.slowness().is_some() && is_working && !shard.is_withdrawn() && shard.stricter.is_none();
 
     shard.can_start_meetings() || shard.is_last_resort() || is_only_slow
 }

@@ -82,6 +82,9 @@ async fn correct_sites_raise_no_alarm_during_a_reload_a_drain_and_an_upgrade() {
         (OPTIONAL_TOKEN, "login: jwt", "jwt with guests"),
         (PASSWORD, "login: password", "password"),
         (WITH_GUESTS, "login: password, guests: true", "password with guests"),
+        // The section is only a floor, so it may be out of date.
+        (PASSWORD, "login: open", "password"),
+        (TOKEN, "login: password, guests: true", "jwt"),
     ];
     join_all(sites.map(check)).await;
 }
@@ -150,11 +153,62 @@ async fn rooms_survive_a_restart_of_nginx_and_leave_a_shard_whose_bridge_stays_f
 
 #[tokio::test]
 #[ignore = "needs Prosody and nginx: make test-all"]
+async fn shard_that_is_more_open_than_another_gets_no_new_room_until_that_one_is_drained() {
+    let check = async |(a, b, fields, cause): (&str, &str, &str, &str)| {
+        let mut shards = Shards::start(a, b).await;
+        shards.0.set_fault(if a == b { "jicofo-open" } else { "" });
+        let configuration = shards.configuration(fields, false) + UPGRADE_SOCKET + "snapshot: {path: pins}\n";
+        let mut proxy = TestProxy::start(&configuration).await;
+
+        until_status(&proxy, 2, &format!("a: {cause}, so it is more open than b")).await;
+        assert_eq!(destinations(&proxy).await, "b", "{cause}");
+        assert_eq!(proxy.shard("a").await["stricter_shard"], "b");
+        assert_eq!(run(&proxy, "ctl evacuate b").await.0, 1);
+
+        // A failure does not open the site, even after a restart and an upgrade.
+        shards.1.nginx.kill();
+        proxy.until_state("b", "down").await;
+        proxy.process.terminate().await;
+        proxy.restart().await;
+        proxy.until_state("b", "down").await;
+        let mut upgrades = Upgrades::default();
+        upgrades.upgrade(&proxy).await;
+        assert_eq!(proxy.get("/http-bind?room=last").await.status, 503, "{cause}");
+
+        run(&proxy, "ctl drain b").await;
+        assert_eq!(destinations(&proxy).await, "a", "{cause}");
+
+        // The rooms that the shard has stay there.
+        assert_eq!(proxy.visit("board").await, "a");
+        run(&proxy, "ctl ready b").await;
+        proxy.until_state("a", "draining").await;
+        assert_eq!(proxy.visit("board").await, "a");
+    };
+
+    let sites = [
+        (OPEN, PASSWORD, "", "it requires no login"),
+        (OPEN, TOKEN, "login: open", "it requires no login"),
+        (WITH_GUESTS, TOKEN, "", "it admits guests"),
+        (WITH_GUESTS, WITH_GUESTS, "", "its Jicofo requires no login"),
+    ];
+    join_all(sites.map(check)).await;
+}
+
+#[tokio::test]
+#[ignore = "needs Prosody and nginx: make test-all"]
+async fn tokens_and_passwords_have_no_order_and_are_only_reported() {
+    let shards = Shards::start(TOKEN, PASSWORD).await;
+    let proxy = shards.proxy("", false).await;
+
+    until_status(&proxy, 2, "the login is jwt on a, but password on b").await;
+    assert_eq!(destinations(&proxy).await, "ab");
+}
+
+#[tokio::test]
+#[ignore = "needs Prosody and nginx: make test-all"]
 async fn shard_that_is_more_open_than_stated_gets_no_room_even_as_the_last_one() {
     let check = async |(login, fields): (&str, &str)| {
         let shards = Shards::start(login, TOKEN).await;
-        until_status(&shards.proxy("", false).await, 2, "Set jitsi.login").await;
-
         let proxy = shards.proxy(fields, false).await;
         assert_eq!(destinations(&proxy).await, "b");
         until_status(&proxy, 2, "The shard gets no rooms").await;
@@ -168,25 +222,27 @@ async fn shard_that_is_more_open_than_stated_gets_no_room_even_as_the_last_one()
 
 #[tokio::test]
 #[ignore = "needs Prosody and nginx: make test-all"]
-async fn shard_that_only_seems_too_open_keeps_its_rooms_and_gets_new_ones_if_all_do() {
+async fn shard_on_which_guests_can_start_meetings_gets_no_new_rooms() {
     let check = async |(login, fields)| {
         let shards = Shards::start(login, login).await;
         shards.0.set_fault("jicofo-open");
-        let proxy = shards.proxy("", true).await;
-        assert_eq!(proxy.put("board", "a").await.status, 200);
-        assert!(proxy.reload(&shards.configuration(fields, true)).await);
+        let proxy = shards.proxy(fields, true).await;
 
-        until_status(&proxy, 2, "a: guests seem able to start meetings").await;
-        until_status(&proxy, 2, "Configure the same login on all shards.\n").await;
+        until_status(&proxy, 2, "a: guests can start meetings, so it is more open than").await;
         assert_eq!(destinations(&proxy).await, "b");
-        assert_eq!(proxy.visit("board").await, "a");
         assert_eq!(run(&proxy, "ctl evacuate b").await.0, 1);
 
         drop(proxy);
         shards.1.set_fault("jicofo-open");
         let proxy = shards.proxy(fields, true).await;
-        until_status(&proxy, 1, "a, b: guests seem able to start meetings").await;
-        assert_eq!(destinations(&proxy).await, "ab");
+        if login == WITH_GUESTS {
+            until_status(&proxy, 2, "a, b: guests can start meetings, so it is more open than jitsi.login").await;
+            assert_eq!(proxy.get("/http-bind?room=last").await.status, 503);
+        } else {
+            // The tokens may serve only to identify moderators.
+            until_status(&proxy, 1, "a, b: guests seem able to start meetings").await;
+            assert_eq!(destinations(&proxy).await, "ab");
+        }
     };
 
     join_all([(WITH_GUESTS, "login: password"), (OPTIONAL_TOKEN, "login: jwt")].map(check)).await;

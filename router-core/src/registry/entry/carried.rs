@@ -71,6 +71,7 @@ impl ShardRecord {
             is_disputed: _,
             has_working_alternative: _,
             has_listed_alternative: _,
+            stricter: _,
         } = self;
 
         CarriedShard {

@@ -97,6 +97,9 @@ impl ShardRecord {
         if let Some(Fitness::Exposed(why)) = &self.fitness {
             add(Down, why.clone());
         }
+        if let Some(stricter) = &self.stricter {
+            add(Draining, format!("its login is more open than {}", stricter.name()));
+        }
 
         if matches!(self.visibility, Visibility::PendingSince(_)) {
             add(Draining, "it is new, and not all replicas have discovered it yet".into());
@@ -203,6 +206,7 @@ impl ShardRecord {
             check_problem,
             is_diagnosed: self.diagnosis.is_some(),
             fitness: self.fitness.clone().unwrap_or_default(),
+            stricter: self.stricter.clone(),
             agent_port: self.agent_port,
             labels: self.labels.clone(),
             present: self.absence.is_none(),

@@ -20,7 +20,7 @@ impl ShardRecord {
         let is_drained = shard.state == ShardState::Draining && shard.is_withdrawn() && shard.weight > 0;
         let is_known = shard.present && !matches!(self.visibility, Visibility::PendingSince(_));
         let works = matches!(shard.fitness, Fitness::Fit | Fitness::Slow(_)) && !shard.is_lost();
-        if !is_drained || !is_known || !works {
+        if !is_drained || !is_known || !works || shard.stricter.is_some() {
             return;
         }
 

@@ -19,7 +19,7 @@ use router_core::{
     agent_check::{AgentAdmin, AgentWeight, MAX_WEIGHT},
     registry::ShardInput,
     shard::{Label, ShardName, ShardState},
-    shard_set::{Fitness, ReportedAgentState, Shard, ShardSet},
+    shard_set::{Fitness, ReportedAgentState, Shard, ShardSet, Stricter},
 };
 use serde::{Deserialize, Serialize};
 
@@ -59,6 +59,9 @@ pub(in crate::admin) struct ShardView {
     /// The result of this replica's meeting check, if that is enabled.
     #[serde(skip_serializing_if = "Option::is_none")]
     meeting_check: Option<CheckView>,
+    /// A shard in service whose stricter login keeps new rooms from this one.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    stricter_shard: Option<ShardName>,
     /// Whether this replica is evacuating the shard.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     evacuating: bool,
@@ -172,6 +175,10 @@ impl ShardView {
             present: shard.present,
             module: state.modules.status(&shard.name),
             meeting_check: state.meeting_check.is_enabled().then(|| CheckView::new(&state.meeting_check, &shard.name)),
+            stricter_shard: match &shard.stricter {
+                Some(Stricter::Shard(name)) => Some(name.clone()),
+                Some(Stricter::Configuration) | None => None,
+            },
             evacuating: matches!(evacuation, Some(Evacuation::Running { .. })),
             evacuation_rate: state.evacuations.rate(&shard.name),
             evacuating_elsewhere: evacuation::runs_elsewhere(&state.routing, shard),
@@ -302,7 +309,8 @@ pub(super) fn successors<'a>(shards: &'a ShardSet, shard: &Shard) -> Vec<&'a Sha
 
     // These drain only because `shard` is in a better condition.
     let draining = shards.iter().filter(|other| other.id != shard.id && other.state == ShardState::Draining);
-    draining.filter(|other| !other.is_withdrawn() && !other.fitness.is_unverified()).collect()
+    let is_barred = |other: &Shard| other.fitness.is_unverified() || other.stricter == Some(Stricter::Configuration);
+    draining.filter(|other| !other.is_withdrawn() && !is_barred(other)).collect()
 }
 
 /// Request body for setting a weight.

@@ -74,6 +74,9 @@ fn warning_about(successors: &[&Shard]) -> Option<&'static str> {
     if successors.iter().any(|shard| shard.can_start_meetings() && shard.slowness().is_none()) {
         return None;
     }
+    if successors.iter().all(|shard| shard.stricter.is_some()) {
+        return Some("Each shard that stays in service has a more open login, which new conferences then get.");
+    }
     Some("Each shard that stays in service is slow or has another problem, so new conferences may fail.")
 }
 
@@ -137,6 +140,7 @@ fn describe_return(shard: &Shard) -> String {
         (shard.discovery == ShardState::Down, "discovery reports it as down"),
         (shard.discovery == ShardState::Draining, "discovery reports it as draining"),
         (shard.weight == 0, "its weight is 0"),
+        (shard.stricter.is_some(), "its login is too open"),
         (is_down_by_agent || shard.is_withdrawn_by_agent(), "its agent has taken it out of service"),
     ];
 

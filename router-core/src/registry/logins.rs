@@ -1,0 +1,126 @@
+//! Keeps new rooms from a shard whose login is more open than that of another shard in service.
+//!
+//! A stricter shard still counts while it fails, because a failure must not open the site. It stops counting once it
+//! is withdrawn, which is how an operator or the controller removes a login on purpose.
+
+use std::collections::BTreeMap;
+
+use super::{Registry, ShardEvent};
+use crate::{
+    shard::ShardName,
+    shard_set::{Protection, ProtectionRange, Stricter},
+};
+
+/// The protection that the configuration demands, and that of each shard whose login is known.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Logins {
+    /// The protection that every shard needs, whatever the others have.
+    pub floor: Protection,
+    /// The results of the meeting check.
+    pub shards: BTreeMap<ShardName, ProtectionRange>,
+}
+
+impl Registry {
+    /// See [`crate::router::Router::set_logins`].
+    pub(crate) fn set_logins(&mut self, logins: Logins) -> Vec<ShardEvent> {
+        let mut events = Vec::new();
+        if self.logins != logins {
+            self.logins = logins;
+            self.publish(&mut events);
+        }
+        events
+    }
+
+    /// Records in each entry what is stricter than its login.
+    pub(super) fn compare_logins(&mut self) {
+        let Logins { floor, shards } = &self.logins;
+        let weakest = shards.values().map(|range| range.possible).min().unwrap_or_default();
+
+        let is_in_service = |name: &ShardName| {
+            self.entries.get(name).is_some_and(|entry| !self.effective_shard(name, entry).is_withdrawn())
+        };
+        let candidates = shards.iter().filter(|(name, range)| range.proven > weakest && is_in_service(name));
+        let strictest = candidates.max_by_key(|(_, range)| range.proven);
+
+        for (name, entry) in &mut self.entries {
+            entry.stricter = shards.get(name).and_then(|own| {
+                if own.possible < *floor {
+                    return Some(Stricter::Configuration);
+                }
+                let (other, _) = strictest.filter(|(_, other)| own.possible < other.proven)?;
+                Some(Stricter::Shard(other.clone()))
+            });
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::time::Duration;
+
+    use super::{Protection::*, *};
+    use crate::{
+        registry::{ProbeKind, RegistrySettings, ShardInput},
+        shard::{
+            ShardSpec,
+            ShardState::{self, Down, Draining, Ready},
+        },
+        shard_set::Fitness,
+        time::Timestamp,
+    };
+
+    const NOW: Timestamp = Timestamp(1);
+
+    fn name(text: &str) -> ShardName {
+        ShardName::new(text).unwrap()
+    }
+
+    fn registry(floor: Protection, a: [Protection; 2], b: [Protection; 2]) -> Registry {
+        let mut registry = Registry::new(RegistrySettings::default());
+        let shards = ["a", "b"].map(|shard| ShardSpec::new(name(shard), ([192, 0, 2, 1], 80).into())).into();
+        registry.handle(ShardInput::Discovered { source: "test".into(), shards, hold_down: Duration::ZERO }, NOW);
+
+        let ranges = [("a", a), ("b", b)];
+        let shards = ranges.map(|(shard, [proven, possible])| (name(shard), ProtectionRange { proven, possible }));
+        registry.set_logins(Logins { floor, shards: shards.into() });
+        registry
+    }
+
+    fn states(registry: &Registry) -> Vec<ShardState> {
+        registry.view().iter().map(|shard| shard.state).collect()
+    }
+
+    #[test]
+    fn shard_drains_only_if_it_is_certainly_more_open() {
+        for (floor, a, b, expected) in [
+            (Open, [Open; 2], [GuestsStart; 2], [Draining, Ready]),
+            (Open, [NoGuests; 2], [HostByJicofo; 2], [Ready, Draining]),
+            (Open, [GuestsStart, HostByPlugin], [HostByJicofo; 2], [Draining, Ready]),
+            (Open, [GuestsStart, HostByPlugin], [HostByPlugin, HostByJicofo], [Ready, Ready]),
+            (Open, [Open; 2], [Open; 2], [Ready, Ready]),
+            (HostByPlugin, [GuestsStart; 2], [GuestsStart, HostByPlugin], [Draining, Ready]),
+        ] {
+            assert_eq!(states(&registry(floor, a, b)), expected, "{floor:?}, {a:?}, {b:?}");
+        }
+    }
+
+    #[test]
+    fn stricter_shard_counts_while_it_fails_but_not_once_it_is_withdrawn() {
+        let mut registry = registry(Open, [Open; 2], [NoGuests; 2]);
+        registry.set_last_resort(true);
+        registry.set_fitness(vec![(name("b"), Fitness::Broken("no Jicofo".into()))], NOW);
+        assert_eq!(states(&registry), [Draining, Ready]);
+
+        for _ in 0..10 {
+            let failure = ShardInput::Probed { shard: name("b"), probe: ProbeKind::Tcp, result: Err("x".into()) };
+            registry.handle(failure, NOW);
+        }
+        assert_eq!(states(&registry), [Draining, Down]);
+        assert_eq!(registry.view().for_failover().destinations(None).count(), 0);
+
+        for (state, expected) in [(Some(Draining), Ready), (None, Draining)] {
+            registry.handle(ShardInput::Operator { shard: name("b"), state }, NOW);
+            assert_eq!(states(&registry)[0], expected);
+        }
+    }
+}
