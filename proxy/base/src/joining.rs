@@ -38,6 +38,8 @@ pub struct Failing {
     /// The bridge's name, if the subject is media.
     pub bridge: Option<String>,
     pub verdict: Verdict,
+    /// Whether nobody can meet on the shard because of it.
+    pub is_outage: bool,
 }
 
 impl Account {
@@ -78,11 +80,23 @@ impl Account {
     }
 
     pub fn failing(&self, now: Timestamp) -> Vec<Failing> {
+        let works = |watch: &BridgeWatch| {
+            let recent = watch.tally.recent(now);
+            recent.attempts > recent.failures && watch.tally.verdict(now).is_none()
+        };
+        let has_working_bridge = self.bridges.values().any(works);
+
         let failing = self.tallies().filter_map(|(subject, bridge, tally)| {
             let verdict = tally.verdict(now)?;
-            Some(Failing { subject, bridge: bridge.cloned(), verdict })
+            let is_outage = tally.is_outage(subject, now) && !(bridge.is_some() && has_working_bridge);
+            Some(Failing { subject, bridge: bridge.cloned(), verdict, is_outage })
         });
         failing.collect()
+    }
+
+    /// Returns whether participants are trying to connect to a bridge that has received no media from anybody yet.
+    pub fn awaits_media(&self, now: Timestamp) -> bool {
+        self.bridges.values().any(|watch| watch.is_connecting(now))
     }
 
     /// Returns a step's attempts of the last five to ten minutes.

@@ -113,6 +113,17 @@ impl Failure {
         }
     }
 
+    /// Returns whether the site causes this failure of `subject`, and nobody can meet while it lasts. A scanner finds
+    /// missing pages, a client can exhaust a rate limit (503), and a call works without its bridge's WebSocket.
+    pub(super) fn prevents_meetings(self, subject: Subject) -> bool {
+        match (subject, self) {
+            (Subject::Tls | Subject::BridgeSocket, _) => false,
+            (Subject::Application | Subject::Library, Self::Status(404)) => true,
+            (_, Self::Status(status)) => matches!(status, 500 | 502 | 504),
+            _ => self.points_to_site(),
+        }
+    }
+
     /// Returns whether a server that is stopped or overloaded causes this failure.
     pub fn suggests_outage(self) -> bool {
         matches!(self, Self::Status(500..) | Self::NoResponse | Self::ServerError | Self::RoomNotCreated)

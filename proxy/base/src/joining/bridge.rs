@@ -17,6 +17,8 @@ use super::{
 const MIN_SESSIONS: u32 = 6;
 /// Time that the first of them has to connect.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(30);
+/// A lower bound of the time between two sessions of one participant.
+const MIN_RETRY_INTERVAL: Duration = Duration::from_secs(15);
 const MAX_ADDRESSES: usize = 8;
 
 /// A bridge's media statistics, as the shard module reports them.
@@ -51,6 +53,9 @@ pub(super) struct BridgeWatch {
 #[derive(Clone, Debug, Deserialize, Serialize)]
 struct Silence {
     since: Timestamp,
+    /// The start of the latest session.
+    #[serde(default)]
+    latest: Timestamp,
     sessions: u32,
     /// The sessions that have already been recorded as failures.
     recorded: u32,
@@ -79,18 +84,33 @@ impl BridgeWatch {
         }
 
         if started > 0 {
-            self.silence.get_or_insert(Silence { since: now, sessions: 0, recorded: 0 }).sessions += started;
+            let silence = self.silence.get_or_insert(Silence { since: now, latest: now, sessions: 0, recorded: 0 });
+            silence.latest = now;
+            silence.sessions += started;
         }
 
         let failures = self.silence.as_mut().map_or(0, |silence| silence.take_failures(now));
         if failures > 0 {
-            self.tally.fail(failures, Failure::NoMedia, 0, now);
+            // The counters name no participants, so one session stands for a second one if there are several.
+            let other = u64::from(self.silence.as_ref().is_some_and(Silence::has_several_participants));
+            self.tally.fail(failures - 1, Failure::NoMedia, 0, now);
+            self.tally.fail(1, Failure::NoMedia, other, now);
         }
         Counts { attempts: failures, failures }
+    }
+
+    /// Returns whether sessions are trying to connect, and it is too early to count them as failed.
+    pub(super) fn is_connecting(&self, now: Timestamp) -> bool {
+        self.silence.as_ref().is_some_and(|it| it.recorded == 0 && now.since(it.latest) < CONNECT_TIMEOUT)
     }
 }
 
 impl Silence {
+    /// Returns whether more sessions have started than one participant would, even after a reload.
+    fn has_several_participants(&self) -> bool {
+        u64::from(self.sessions) > 2 + self.latest.since(self.since).as_secs() / MIN_RETRY_INTERVAL.as_secs()
+    }
+
     fn take_failures(&mut self, now: Timestamp) -> u64 {
         if self.sessions < MIN_SESSIONS || now.since(self.since) < CONNECT_TIMEOUT {
             return 0;

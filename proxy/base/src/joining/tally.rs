@@ -5,7 +5,7 @@ use std::{ops::Add, time::Duration};
 use router_core::time::Timestamp;
 use serde::{Deserialize, Serialize};
 
-use super::attempt::Failure;
+use super::attempt::{Failure, Subject};
 
 /// Consecutive failures that are conclusive if they point to the site. A test call with three participants is enough.
 const MIN_SITE_FAILURES: u64 = 3;
@@ -144,6 +144,20 @@ impl Tally {
         self.intermittent_verdict(now).or_else(|| self.series_verdict(now))
     }
 
+    /// Returns whether the step has stopped working: it fails for more than one party, for a reason that lies in the
+    /// site. Media sessions count as failed only after a long silence, so an earlier success means nothing there.
+    pub(super) fn is_outage(&self, subject: Subject, now: Timestamp) -> bool {
+        self.series.as_ref().is_some_and(|series| {
+            let is_common = series.site_count >= MIN_SITE_FAILURES && series.parties.count_ones() > 1;
+            let is_lasting = subject == Subject::Media || !self.has_just_worked(series.last);
+            is_common && is_lasting && series.failure.prevents_meetings(subject) && !series.has_expired(now)
+        })
+    }
+
+    fn has_just_worked(&self, at: Timestamp) -> bool {
+        self.last_success.is_some_and(|time| at.since(time) < SUCCESS_TTL)
+    }
+
     fn intermittent_verdict(&self, now: Timestamp) -> Option<Verdict> {
         let Intermittent { failures, successes, runs, .. } = self.intermittent.as_ref()?;
         if failures.has_expired(now) || *runs < MIN_SITE_FAILURES || failures.parties.count_ones() < MIN_PARTIES {
@@ -156,11 +170,11 @@ impl Tally {
     /// Returns the latest series of failures, unless a recent success outweighs it.
     fn series_verdict(&self, now: Timestamp) -> Option<Verdict> {
         let series = self.series.as_ref().filter(|series| !series.has_expired(now))?;
-        let has_just_worked = |at: Timestamp| self.last_success.is_some_and(|time| at.since(time) < SUCCESS_TTL);
 
         let is_widespread = series.count >= MIN_CLIENT_FAILURES && series.parties.count_ones() >= MIN_PARTIES;
-        let is_conclusive = series.site_count >= MIN_SITE_FAILURES || is_widespread && !has_just_worked(series.last);
-        if !is_conclusive && has_just_worked(now) {
+        let is_conclusive =
+            series.site_count >= MIN_SITE_FAILURES || is_widespread && !self.has_just_worked(series.last);
+        if !is_conclusive && self.has_just_worked(now) {
             return None;
         }
 

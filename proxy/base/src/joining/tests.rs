@@ -156,3 +156,63 @@ fn verdict_about_media_outlasts_the_call_but_not_a_success_or_a_restart() {
         assert_eq!(report(&mut account, counters, 60), is_failing, "{counters:?}");
     }
 }
+
+fn has_outage(account: &Account, seconds: u64) -> bool {
+    account.failing(at(seconds)).iter().any(|failing| failing.is_outage)
+}
+
+#[test]
+fn outage_needs_a_fault_of_the_site_and_more_than_one_party() {
+    for (subject, failure, parties, has_worked, expected) in [
+        (Subject::Conference, Failure::RoomNotCreated, 2, false, true),
+        (Subject::PasswordLogin, Failure::ServerError, 2, false, true),
+        (Subject::Application, Failure::Status(404), 2, false, true),
+        (Subject::Conference, Failure::RoomNotCreated, 1, false, false),
+        (Subject::Conference, Failure::RoomNotCreated, 2, true, false),
+        (Subject::PasswordLogin, Failure::Password, 20, false, false),
+        (Subject::TokenLogin, WRONG_TOKEN, 20, false, false),
+        (Subject::Page, Failure::Status(404), 20, false, false),
+        (Subject::XmppSocket, Failure::Status(503), 20, false, false),
+        (Subject::BridgeSocket, Failure::Status(502), 20, false, false),
+    ] {
+        let mut account = Account::default();
+        if has_worked {
+            account.succeed(subject, at(0));
+        }
+        (0..20).for_each(|n| account.fail(subject, failure, n % parties, at(n)));
+
+        assert_eq!(has_outage(&account, 20), expected, "{subject:?}, {failure:?}, {parties}, {has_worked}");
+    }
+}
+
+#[test]
+fn missing_media_is_an_outage_unless_one_participant_explains_it_or_another_bridge_works() {
+    for (participants, connected_elsewhere, expected) in [(2, 0, true), (1, 0, false), (3, 1, false)] {
+        let mut account = Account::default();
+        account.observe_bridges(&["a", "b"].map(|name| (name.into(), BridgeCounters::default())).into(), at(0));
+
+        for seconds in (0..200_u32).step_by(5) {
+            let started = participants * (1 + seconds / 19);
+            let silent = BridgeCounters { started, is_silent: true, ..BridgeCounters::default() };
+            let other = BridgeCounters { connected: connected_elsewhere, ..BridgeCounters::default() };
+            account.observe_bridges(&[("a".into(), silent), ("b".into(), other)].into(), at(seconds.into()));
+        }
+
+        assert!(is_conclusive(&account, at(200)));
+        assert_eq!(has_outage(&account, 200), expected, "{participants}, {connected_elsewhere}");
+    }
+}
+
+#[test]
+fn media_is_awaited_until_it_arrives_or_fails_or_nobody_tries() {
+    for (counters, seconds, expected) in
+        [((3, 0, true), 20, true), ((3, 1, false), 20, false), ((9, 0, true), 40, false), ((3, 0, true), 40, false)]
+    {
+        let mut account = Account::default();
+        report(&mut account, (0, 0, false), 0);
+        report(&mut account, (3, 0, true), 0);
+        report(&mut account, counters, seconds);
+
+        assert_eq!(account.awaits_media(at(seconds.into())), expected, "{counters:?} after {seconds} s");
+    }
+}

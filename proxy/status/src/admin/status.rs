@@ -173,11 +173,13 @@ impl Monitor {
                 moved_rooms: counters.pins_moved_away.get(),
             },
             failing: Vec::new(),
+            awaits_media: false,
         };
 
         let mut account = counters.joining.account.lock();
         account.excuse(|subject, failure| facts.explains(&state.settings.load(), subject, failure));
-        ShardFacts { failing: account.failing(Clock::wall()), ..facts }
+        let now = Clock::wall();
+        ShardFacts { failing: account.failing(now), awaits_media: account.awaits_media(now), ..facts }
     }
 
     fn replicas(&mut self, state: &AdminState, settings: &Settings, shards: &ShardSet) -> Option<ReplicaFacts> {

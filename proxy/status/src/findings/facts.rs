@@ -185,9 +185,17 @@ pub(crate) struct ShardFacts<'a> {
     pub(crate) totals: Losses,
     /// The steps of joining whose latest attempts have failed.
     pub(crate) failing: Vec<Failing>,
+    /// Whether participants are trying to connect to a bridge, with no result yet.
+    pub(crate) awaits_media: bool,
 }
 
 impl ShardFacts<'_> {
+    /// Returns whether the shard takes new rooms, and neither the checks nor the participants' attempts show that
+    /// nobody can meet there.
+    pub(super) fn works(&self) -> bool {
+        self.shard.can_start_meetings() && !self.failing.iter().any(|failing| failing.is_outage)
+    }
+
     /// Returns whether the shard is one of two machines that `roompin-shard` keeps equal.
     pub(super) fn is_paired(&self) -> bool {
         self.assessment.as_ref().is_some_and(|it| it.seen.pairing.is_some())

@@ -1,4 +1,4 @@
-//! Findings about joins that fail or reach the wrong shard. Clients can provoke them, so they are only warnings.
+//! Findings about joins that fail or reach the wrong shard. Those that one client can provoke are only warnings.
 
 use std::{net::SocketAddr, time::Duration};
 
@@ -7,7 +7,7 @@ use proxy_base::joining::{BridgeCounters, Failing, Failure, Step, Subject, Token
 
 use super::{
     Finding,
-    Severity::{Info, Warning},
+    Severity::{Critical, Info, Warning},
     ShardFacts, count,
     gaps::Gap,
     list,
@@ -27,10 +27,20 @@ const PRIVATE_ADDRESS_CURE: &str = "If participants cannot reach that private ad
     no UDP, and need TURN (docs/media.md).";
 
 pub(super) fn check_shard(facts: &ShardFacts<'_>) -> impl Iterator<Item = Finding> {
-    facts.failing.iter().map(|failing| match &failing.bridge {
-        Some(bridge) if failing.verdict.is_conclusive => media(facts, bridge, failing.verdict.count),
-        _ => finding(failing),
+    facts.failing.iter().map(|failing| {
+        let finding = match &failing.bridge {
+            Some(bridge) if failing.verdict.is_conclusive => media(facts, bridge, failing.verdict.count),
+            _ => finding(failing),
+        };
+        if failing.is_outage { Finding { severity: Critical, is_shard_fault: true, ..finding } } else { finding }
     })
+}
+
+/// Keeps a finding pending for as long as the result of a call is open, so that the site does not count as healthy yet.
+pub(super) fn check_connecting(facts: &ShardFacts<'_>) -> Option<Finding> {
+    let cause = "participants are connecting to a bridge that has received no media yet";
+    let cure = "Stay in the call. The result is known within a minute, and 'ctl status --wait' waits for it.";
+    facts.awaits_media.then(|| Warning.finding("media", cause, cure).after(Duration::MAX))
 }
 
 /// Reports meetings for which Jicofo finds no bridge, although the check counts a bridge as working.

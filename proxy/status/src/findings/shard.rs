@@ -21,7 +21,7 @@ const KEY_CURE: &str = "Give the shard the key in shard_module.key_file, with 'r
                         the file /etc/roompin/shard.key, readable by Prosody's user.";
 
 pub(super) fn check(site: &Facts<'_>, found: &mut Vec<Finding>) {
-    let has_working_shard = site.shards.iter().any(|it| it.shard.can_start_meetings());
+    let has_working_shard = site.shards.iter().any(ShardFacts::works);
 
     for facts in &site.shards {
         let is_replaced = has_working_shard && !keeps_people_out(facts);
@@ -54,6 +54,7 @@ fn check_one(settings: &Settings, facts: &ShardFacts<'_>, now_ms: i64) -> impl I
             found.extend(check_module_version(facts));
         }
         found.extend(joins::check_shard(facts));
+        found.extend(joins::check_connecting(facts));
         found.extend(joins::check_allocation(facts));
         found.extend(joins::check_misrouted(facts));
         found.extend(gaps::check_internals(facts));

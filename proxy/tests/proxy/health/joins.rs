@@ -143,6 +143,29 @@ async fn missing_media_and_a_split_meeting_are_reported_while_they_last() {
 
 #[tokio::test]
 #[ignore = "needs Prosody and nginx: make test-all"]
+async fn missing_media_is_awaited_and_then_critical_unless_another_shard_works() {
+    let shards = Shards::start(OPEN, OPEN).await;
+    let proxy = shards.proxy("", true).await;
+    run(&proxy, "ctl drain b").await;
+    until_status(&proxy, 0, "Healthy").await;
+
+    shards.0.set_fault("media-blocked");
+    until_status(&proxy, 0, "PENDING   a: participants are connecting").await;
+    assert_eq!(run(&proxy, "ctl status --wait 1s").await.0, 1);
+    assert_eq!(proxy.get("/roompin:health").await.status, 200);
+
+    sleep(FINDING_DELAY).await;
+    until_status(&proxy, 2, "CRITICAL  a: the bridge bridge has received no media").await;
+    assert_eq!(proxy.get("/roompin:health").await.status, 503);
+    assert_eq!(destinations(&proxy).await, "a");
+
+    run(&proxy, "ctl ready b").await;
+    until_status(&proxy, 1, "WARNING   a: the bridge bridge has received no media").await;
+    assert_eq!(proxy.get("/roompin:health").await.status, 200);
+}
+
+#[tokio::test]
+#[ignore = "needs Prosody and nginx: make test-all"]
 async fn failure_of_a_shard_is_remembered_with_the_calls_that_it_cut() {
     let mut shards = Shards::start(OPEN, OPEN).await;
     let proxy = shards.proxy("", false).await;
