@@ -16,7 +16,7 @@ pub enum Reason {
     Unobserved,
     #[error("the session has no stream management, which needs Prosody's module smacks")]
     NotResumable,
-    #[error("the page lacks Roompin's script, and would keep sending media")]
+    #[error("the page does not run Roompin's script")]
     Script,
     #[error("the client is not in the room")]
     NotInRoom,

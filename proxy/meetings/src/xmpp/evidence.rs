@@ -4,15 +4,14 @@
 //! reported that it is open, or the new shard will restore exactly the access rules that the shard module last
 //! announced to that client.
 
-use std::{collections::BTreeSet, ops::Not, sync::LazyLock};
+use std::{collections::BTreeSet, sync::LazyLock};
 
-use memchr::memmem::{self, Finder};
+use memchr::memmem::Finder;
 use proxy_base::prediction::Reason;
 use roxmltree::Node;
-use serde::{Deserialize, Serialize};
+use serde::{Deserialize, Serialize, de::IgnoredAny};
 use serde_json::Value;
 
-const MUC: &str = "http://jabber.org/protocol/muc";
 const MUC_USER: &str = "http://jabber.org/protocol/muc#user";
 const DISCO_INFO: &str = "http://jabber.org/protocol/disco#info";
 const SHARD_MODULE: &str = "urn:roompin:1";
@@ -55,7 +54,7 @@ pub(super) enum Verdict<'a> {
 }
 
 /// What a session has revealed about its room and its client. Replicas exchange it, so the field names are fixed.
-#[derive(Clone, Debug, Default, Deserialize, Serialize)]
+#[derive(Clone, Debug, Deserialize, Serialize)]
 #[serde(deny_unknown_fields)]
 pub(super) struct Evidence {
     /// JID of the room that the client is in.
@@ -68,18 +67,13 @@ pub(super) struct Evidence {
     rules: Option<Box<Rules>>,
     /// Whether any participant has used end-to-end encryption during this session.
     encrypted: bool,
-    /// Whether the client lacks Roompin's script, and would keep sending media after a rejoin. Jitsi Meet shows a screen
-    /// share as ended, but still sends its sound. After a prompt, it also keeps the microphone and the camera on, and
-    /// misses the release of a push-to-talk key.
-    sharing: bool,
-    /// Whether the client lacks the script, and may have been at the prompt for a password or a login. Earlier releases
-    /// reject this field, which makes the client reload.
-    #[serde(default, skip_serializing_if = "Not::not")]
-    prompted: bool,
-    /// Whether the page's script reloads it unless the new shard confirms the announced rules. This only affects
-    /// predictions, and earlier releases would reject the field.
-    #[serde(skip)]
-    verifies_rules: bool,
+    /// Whether the client has yet to announce the page script. Without it, Jitsi Meet can keep sending media that it
+    /// shows as ended.
+    #[serde(rename = "sharing")]
+    lacks_script: bool,
+    /// Release 0.4.0 sends this field.
+    #[serde(default, rename = "prompted", skip_serializing)]
+    _prompted: IgnoredAny,
     recorder: bool,
     /// Whether the proxy has missed a stanza, or could not read one.
     incomplete: bool,
@@ -103,6 +97,22 @@ struct Notice {
     enabled: Value,
 }
 
+impl Default for Evidence {
+    fn default() -> Self {
+        Self {
+            room: None,
+            open: false,
+            moderated: BTreeSet::new(),
+            rules: None,
+            encrypted: false,
+            lacks_script: true,
+            _prompted: IgnoredAny,
+            recorder: false,
+            incomplete: false,
+        }
+    }
+}
+
 impl Evidence {
     /// Decides what the client should do after its room has moved. `is_kept` returns whether the room's new shard will
     /// have the rules with a given ID.
@@ -122,9 +132,6 @@ impl Evidence {
 
         if let Some(reason) = self.loss(kept) {
             return Verdict::Reload(reason);
-        }
-        if self.sharing {
-            return Verdict::Reload(Reason::Script);
         }
         Verdict::Rejoin(kept.map_or(room, |rules| &rules.room))
     }
@@ -159,8 +166,8 @@ impl Evidence {
         (self.is_in_room() || !self.incomplete).then_some(self.is_in_room())
     }
 
-    pub(super) fn verifies_rules(&self) -> bool {
-        self.verifies_rules
+    pub(super) fn has_script(&self) -> bool {
+        !self.lacks_script
     }
 
     pub(super) fn mark_incomplete(&mut self) {
@@ -172,6 +179,8 @@ impl Evidence {
     pub(super) fn skip_gap(&mut self, declared: Option<Rules>) {
         let Some(rules) = declared else { return self.mark_incomplete() };
 
+        // Only the page script declares rules.
+        self.lacks_script = false;
         self.room = Some(rules.room.clone());
         self.rules = Some(Box::new(rules));
         self.require_announced_rules();
@@ -189,27 +198,17 @@ impl Evidence {
     pub(super) fn sent_presence(&mut self, presence: Node<'_, '_>) {
         self.encrypted |= text_of(presence, E2EE_ENABLED) == Some("true");
         self.recorder |= text_of(presence, "stats-id") == Some("jibri") || text_of(presence, "session_id").is_some();
-        self.prompted |= presence.descendants().any(|node| node.has_tag_name((MUC, "password")) && node.has_children());
-        self.verifies_rules |= presence.children().any(|child| child.has_tag_name((SHARD_MODULE, "page")));
 
-        let has_script = presence.children().any(|child| child.has_tag_name((SHARD_MODULE, "ends-share")));
-        if has_script {
-            self.prompted = false;
-            self.sharing = false;
-        } else if let Some(sources) = text_of(presence, "SourceInfo") {
-            self.sharing = keeps_sending(sources, self.prompted);
+        // The script announces itself in the conference's presence, which lists the sources, but not in a lobby's.
+        if presence.children().any(|child| child.has_tag_name((SHARD_MODULE, "ends-share"))) {
+            self.lacks_script = false;
+        } else if text_of(presence, "SourceInfo").is_some() {
+            self.lacks_script = true;
         }
 
         let is_to_room = presence.attribute("to").map(bare_jid) == self.room.as_deref();
         if is_to_room && presence.attribute("type") == Some("unavailable") {
             self.leave();
-        }
-    }
-
-    /// Records an `iq` that the client has sent. The request to Jicofo has a session ID if the participant has logged in.
-    pub(super) fn sent_iq(&mut self, iq: &[u8]) {
-        if !self.is_in_room() {
-            self.prompted |= memmem::find(iq, b" session-id=").is_some();
         }
     }
 
@@ -373,13 +372,4 @@ fn text_of<'a>(stanza: Node<'a, '_>, name: &str) -> Option<&'a str> {
 fn has_status(stanza: Node<'_, '_>, code: &str) -> bool {
     let extensions = stanza.children().filter(|child| child.has_tag_name((MUC_USER, "x")));
     extensions.flat_map(|x| x.children()).any(|status| status.attribute("code") == Some(code))
-}
-
-/// Returns whether the JSON in `<SourceInfo>` lists an active source that would outlast a rejoin. A screen share that
-/// has ended stays in the list as a muted source.
-fn keeps_sending(sources: &str, was_prompted: bool) -> bool {
-    let Ok(Value::Object(sources)) = serde_json::from_str(sources) else { return true };
-    let is_screen = |source: &Value| source["videoType"].as_str().is_some_and(|kind| kind != "camera");
-
-    sources.values().any(|source| (was_prompted || is_screen(source)) && source["muted"] != true)
 }

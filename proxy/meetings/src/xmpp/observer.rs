@@ -101,7 +101,6 @@ impl Observer {
 
             match element_name(text) {
                 b"presence" => self.parse(text, |this, presence| this.evidence.sent_presence(presence)),
-                b"iq" => self.evidence.sent_iq(text),
                 b"resume" => self.parse(text, Self::resume),
                 b"a" => self.awaits_ack = false,
                 b"close" => self.key = None,

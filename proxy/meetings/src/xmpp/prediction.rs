@@ -59,7 +59,8 @@ impl XmppSession {
             if scenario.is_failure && !observer.can_resume() {
                 return Some(Reason::NotResumable);
             }
-            if scenario.is_failure || observer.evidence.verifies_rules() {
+            // The page script reloads its page unless the new shard confirms the announced rules.
+            if scenario.is_failure || observer.evidence.has_script() {
                 resumption::require_rules(observer, &self.meetings, shard);
             }
         }

@@ -43,7 +43,7 @@ impl Participant {
         let mut verdict = observer.verdict(&is_kept);
 
         if let Verdict::Rejoin(room) = verdict
-            && let Some(reason) = self.rejoin_obstacle(room, policy)
+            && let Some(reason) = self.rejoin_obstacle(room, &observer.evidence, policy)
         {
             verdict = Verdict::Reload(reason);
         }
@@ -60,10 +60,12 @@ impl Participant {
         verdict
     }
 
-    /// Returns why the policy does not let the client rejoin `room`.
-    fn rejoin_obstacle(&self, room: &str, policy: &RejoinPolicy) -> Option<Reason> {
+    /// Returns why this kind of client is not asked to rejoin `room`.
+    fn rejoin_obstacle(&self, room: &str, evidence: &Evidence, policy: &RejoinPolicy) -> Option<Reason> {
         if self.app_room.is_some() && !policy.mobile_apps {
             Some(Reason::MobileApp)
+        } else if self.app_room.is_none() && !evidence.has_script() {
+            Some(Reason::Script)
         } else if !policy.asks_clients() {
             Some(Reason::Application)
         } else if !self.is_main_room(room, policy) {
@@ -144,7 +146,7 @@ mod tests {
 
     use super::*;
     use crate::xmpp::observer::tests::{
-        E2EE, ROOM, change, moderation, open, other_presence, own_presence, play, rules, share,
+        E2EE, ROOM, SOURCES, change, moderation, open, other_presence, own_presence, play, rules, script, sent_presence,
     };
 
     fn participant(path: &str, user_agent: &str) -> Participant {
@@ -157,7 +159,7 @@ mod tests {
 
     fn is_asked(path: &str, jid: &str, user_agent: &str, mobile_apps: bool) -> bool {
         let policy = RejoinPolicy::listing(["muc.meet.test".into()].into_iter(), mobile_apps);
-        let observer = play(Observer::default(), &[own_presence(jid, ""), open(jid)]);
+        let observer = play(Observer::default(), &[script(), own_presence(jid, ""), open(jid)]);
 
         participant(path, user_agent).verdict(&observer, &policy, |_| true) == Verdict::Rejoin(jid)
     }
@@ -168,7 +170,6 @@ mod tests {
 
         for (room, steps, must_leave) in [
             (ROOM, vec![], false),
-            (ROOM, vec![share(false)], false),
             (ROOM, vec![change(), announce("kept", "")], false),
             ("renamed@muc.test", vec![], false),
             ("board@muc.v1.test", vec![], false),
@@ -199,9 +200,28 @@ mod tests {
     fn nobody_is_asked_while_the_application_is_unknown() {
         let mut policy = RejoinPolicy::default();
         policy.muc_domains.insert("muc.test".into());
-        let observer = play(Observer::default(), &[own_presence(ROOM, ""), open(ROOM)]);
+        let observer = play(Observer::default(), &[script(), own_presence(ROOM, ""), open(ROOM)]);
 
         assert!(matches!(participant("", "Mozilla/5.0").verdict(&observer, &policy, |_| true), Verdict::Reload(_)));
+    }
+
+    #[test]
+    fn browser_is_asked_only_if_it_runs_the_page_script() {
+        let policy = RejoinPolicy::listing(["muc.test".into()].into_iter(), true);
+        let reload = Verdict::Reload(Reason::Script);
+
+        for (user_agent, presences, expected) in [
+            ("Mozilla/5.0", vec![], reload),
+            ("Mozilla/5.0", vec![sent_presence(SOURCES)], reload),
+            ("Mozilla/5.0", vec![sent_presence("<page xmlns='urn:roompin:1' missing='tracks'/>")], reload),
+            ("Mozilla/5.0", vec![script(), sent_presence(SOURCES)], reload),
+            ("Mozilla/5.0", vec![script()], Verdict::Rejoin(ROOM)),
+            ("Mozilla/5.0", vec![script(), sent_presence("<nick>In the lobby</nick>")], Verdict::Rejoin(ROOM)),
+            ("okhttp/4.12", vec![sent_presence(SOURCES)], Verdict::Rejoin(ROOM)),
+        ] {
+            let observer = play(play(Observer::default(), &presences), &[own_presence(ROOM, ""), open(ROOM)]);
+            assert_eq!(participant("", user_agent).verdict(&observer, &policy, |_| true), expected, "{presences:?}");
+        }
     }
 
     #[test]

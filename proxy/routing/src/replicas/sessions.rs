@@ -2,7 +2,7 @@
 //!
 //! The state contains the room's name, which must not be revealed to the other replicas. It is therefore encrypted with
 //! a key derived from the session ID, so only the replica to which the client presents that ID can read it. If the
-//! state is lost, a client without Roompin's script has to reload the page when its room moves.
+//! state is lost, a client that declares no rules has to reload the page when its room moves.
 //!
 //! Reports of lost media are shared in the same way, as empty states.
 

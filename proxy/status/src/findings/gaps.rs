@@ -15,8 +15,8 @@ const DOWNLOAD_DELAY: Duration = Duration::from_secs(20);
 
 /// What the page script leaves out if the web application lacks any of these groups of internals.
 const OMISSIONS: [(&[&str], &str); 7] = [
-    (&["rejoin"], "pages reload instead of rejoining"),
-    (&["tracks", "sharing", "moderation", "encryption"], "microphones and cameras stay off after a move"),
+    (&["rejoin", "tracks", "sharing"], "pages reload instead of rejoining"),
+    (&["moderation", "encryption"], "microphones and cameras stay off after a move"),
     (&["actions"], "moderators are not warned of lost actions, and shares and recordings do not resume"),
     (&["recorder"], "a recorder's page may not close itself"),
     (&["errors"], "every page starts muted after a reload"),
@@ -70,7 +70,7 @@ impl Gap {
         matches!(self, Self::SameSettings | Self::OwnName | Self::BridgeName)
     }
 
-    /// Returns the finding for the gap, unless another rule reports it. `muc` is the shard's `hosts.muc`.
+    /// Returns the finding for the gap, unless another rule or the line about survival reports it. `muc` is the shard's `hosts.muc`.
     fn finding(self, muc: &str) -> Option<Finding> {
         let warning = |cause: &str, cure: &str| Some(Warning.finding("rejoin", cause, cure));
 
@@ -82,6 +82,7 @@ impl Gap {
             | Self::Bypass
             | Self::Module
             | Self::WebSocket
+            | Self::Script
             | Self::BridgeName => None,
             Self::Resumption => warning(
                 "Prosody does not resume sessions, so participants reload after any lost connection",
@@ -112,12 +113,6 @@ impl Gap {
                 "Remove deploymentInfo.shard from config.js, and shard_name from Prosody's configuration. With \
                  Docker, unset DEPLOYMENTINFO_SHARD.",
             ),
-            Self::Script => Some(Info.finding(
-                "rejoin",
-                "config.js lacks Roompin's script, so moved participants rejoin muted",
-                "Install roompin-shard there, or run 'dpkg-reconfigure roompin-shard'. For other installations, see \
-                 docs/moving-rooms.md#the-script-for-configjs.",
-            )),
         }
     }
 }
@@ -181,10 +176,15 @@ pub(super) fn check_rejoin(settings: &Settings, facts: &ShardFacts<'_>, found: &
     let Some(assessment) = &facts.assessment else { return };
     let site = &assessment.seen.site;
 
-    let muc = site.get("hosts.muc").unwrap_or_default();
-    found.extend(of_shard(settings, facts).into_iter().filter_map(|gap| gap.finding(muc)));
+    // Without the script, pages reload as they do behind any proxy, so what else a rejoin needs does not matter. With a
+    // list of domains, the pages may come from elsewhere.
+    let expects_rejoin = if settings.rejoin.is_automatic { site.has_script } else { settings.rejoin.is_enabled() };
+    if expects_rejoin {
+        let muc = site.get("hosts.muc").unwrap_or_default();
+        found.extend(of_shard(settings, facts).into_iter().filter_map(|gap| gap.finding(muc)));
+    }
 
-    if settings.rejoin.is_enabled() && site.get("prejoinConfig.enabled") == Some("false") {
+    if expects_rejoin && site.get("prejoinConfig.enabled") == Some("false") {
         let cause = "the prejoin screen is disabled, so a page that reloads after a move enters without a click";
         found.push(Info.finding("rejoin", cause, "Set prejoinConfig.enabled in config.js."));
     }

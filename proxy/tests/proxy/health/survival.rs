@@ -78,7 +78,23 @@ async fn status_names_what_a_meeting_lacks_to_survive() {
 
     shards.1.append_to_config_js("config.deploymentInfo = { shard: 'b' };");
     let missing = "Missing: a configuration without the shard's name on b; Roompin's script in config.js on b.\n";
-    until_status(&proxy, 1, missing).await;
+    until_status(&proxy, 0, missing).await;
+}
+
+#[tokio::test]
+#[ignore = "needs Prosody and nginx: make test-all"]
+async fn site_without_the_page_script_gets_no_finding_about_the_rejoin() {
+    let edit = |configuration: String| configuration.replace("\"smacks\",", "");
+    let (a, b) = tokio::join!(Shard::edited("a", OPEN, SITE, edit), Shard::start("b", OPEN));
+    b.install_application(OLD_APPLICATION);
+    b.append_to_config_js("config.deploymentInfo = { shard: 'b' }; config.prejoinConfig = { enabled: false };");
+
+    let shards = Shards(a, b);
+    let proxy = TestProxy::start(&(shards.configuration("", true) + AUTOMATIC)).await;
+    for gap in ["resumes sessions on a", "a newer Jitsi Meet on b", "Roompin's script in config.js on a, b"] {
+        until_status(&proxy, 0, gap).await;
+    }
+    assert!(!run(&proxy, "ctl status").await.1.contains("findings.md#rejoin"));
 }
 
 #[tokio::test]

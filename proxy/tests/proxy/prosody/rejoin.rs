@@ -163,6 +163,28 @@ async fn clients_of_a_frozen_shard_wait_for_it_and_then_rejoin_at_their_first_at
     assert!(frozen.elapsed() > router_core::registry::MAX_SILENCE);
 }
 
+#[tokio::test]
+#[ignore = "needs Prosody: make test-all"]
+async fn page_without_the_script_reloads_after_a_move_and_after_a_failure() {
+    let check = async |is_killed: bool| {
+        let mut deployment = Deployment::start().await;
+        let mut plain = ResumableClient::log_in_as(&deployment.base(0), "plain".into(), ROOM.into()).await.unwrap();
+        plain.join_with("").await.unwrap();
+        let mut clients = [plain];
+
+        let target = other_shard(&clients);
+        if is_killed {
+            deployment.shards[usize::from(target == "a")].process.kill();
+        } else {
+            assert_eq!(deployment.cluster.proxy(0).put(ROOM, target).await.status, 200);
+        }
+
+        deployment.assert_reload(&mut clients).await;
+        assert!(!clients[0].was_asked_to_leave);
+    };
+    tokio::join!(check(false), check(true));
+}
+
 /// The stream error would make the recorder reload into the new room.
 #[tokio::test]
 #[ignore = "needs Prosody: make test-all"]

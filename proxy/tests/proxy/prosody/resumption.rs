@@ -15,6 +15,8 @@ use super::{
 use crate::support::{CONFERENCE, DOMAIN, Prosody, TestProxy, cluster::TestCluster, shards::named};
 
 const CLIENTS: usize = 20;
+/// What the page script adds to a presence.
+pub(crate) const PAGE_SCRIPT: &str = "<ends-share xmlns='urn:roompin:1'/>";
 /// Timeout for each step.
 const STEP_TIMEOUT: Duration = Duration::from_secs(15);
 /// Time that a client waits for its room to move. An evacuation takes as long as the destination needs.
@@ -83,10 +85,15 @@ impl ResumableClient {
 
     /// Joins the room, and returns the number of its occupants.
     pub(crate) async fn join(&mut self) -> anyhow::Result<usize> {
+        self.join_with(PAGE_SCRIPT).await
+    }
+
+    /// Like [`Self::join`], with `more` in the presence instead of the page script's announcement.
+    pub(crate) async fn join_with(&mut self, more: &str) -> anyhow::Result<usize> {
         let to = format!("{}@{CONFERENCE}/{}", backend_safe(&self.room), rand::random::<u32>());
         self.session
             .send(&format!(
-                "<presence xmlns='jabber:client' to='{to}'><x xmlns='http://jabber.org/protocol/muc'/></presence>"
+                "<presence xmlns='jabber:client' to='{to}'><x xmlns='http://jabber.org/protocol/muc'/>{more}</presence>"
             ))
             .await?;
         self.occupants().await

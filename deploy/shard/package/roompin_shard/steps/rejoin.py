@@ -28,7 +28,7 @@ def plan(shard: Shard) -> None:
             )
         if "// BEGIN roompin-shard" not in source.text:
             shard.notes.append(
-                f"{path} lacks Roompin's script, so participants rejoin muted. Run `dpkg-reconfigure roompin-shard`."
+                f"{path} lacks Roompin's script, so moved participants reload. Run `dpkg-reconfigure roompin-shard`."
             )
 
 

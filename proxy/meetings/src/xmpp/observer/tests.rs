@@ -5,6 +5,7 @@ use crate::xmpp::messages::MAX_MESSAGE_BYTES;
 
 pub(in crate::xmpp) const ROOM: &str = "board@muc.test";
 pub(in crate::xmpp) const E2EE: &str = "<jitsi_participant_e2ee.enabled>true</jitsi_participant_e2ee.enabled>";
+pub(in crate::xmpp) const SOURCES: &str = r#"<SourceInfo>{"me-a0":{"muted":true}}</SourceInfo>"#;
 
 #[derive(Debug)]
 pub(in crate::xmpp) enum Step {
@@ -24,7 +25,7 @@ pub(in crate::xmpp) fn other_presence(content: &str) -> Step {
     Step::Shard(format!("<presence from='{ROOM}/other'>{content}</presence>"))
 }
 
-fn sent_presence(content: &str) -> Step {
+pub(in crate::xmpp) fn sent_presence(content: &str) -> Step {
     Step::Client(format!("<presence to='{ROOM}/me'>{content}</presence>"))
 }
 
@@ -56,8 +57,8 @@ pub(in crate::xmpp) fn rules(from: &str, id: &str, more: &str) -> Step {
     ))
 }
 
-pub(in crate::xmpp) fn share(muted: bool) -> Step {
-    sent_presence(&format!(r#"<SourceInfo>{{"me-v1":{{"muted":{muted},"videoType":"desktop"}}}}</SourceInfo>"#))
+pub(in crate::xmpp) fn script() -> Step {
+    sent_presence(&format!("<ends-share xmlns='urn:roompin:1'/>{SOURCES}"))
 }
 
 pub(in crate::xmpp) fn play(mut observer: Observer, steps: &[Step]) -> Observer {
@@ -82,11 +83,6 @@ fn occupant_of_an_open_room_rejoins() {
         vec![],
         vec![change(), own_presence("board@lobby.test", ""), change(), open(ROOM)],
         vec![moderation("av.test", "audio", true), moderation("av.test", "audio", false)],
-        vec![share(false), share(true)],
-        vec![sent_presence(
-            r#"<ends-share xmlns='urn:roompin:1'/><SourceInfo>{"me-v1":{"videoType":"desktop"}}</SourceInfo>"#,
-        )],
-        vec![sent_presence(r#"<SourceInfo>{"me-v0":{"muted":false}}</SourceInfo>"#)],
         vec![Step::Shard(format!("<message from='{ROOM}/other'><body>{long}</body></message>"))],
     ] {
         assert_eq!(play(in_open_room(), &steps).verdict(|_| true), Verdict::Rejoin(ROOM), "{steps:?}");
@@ -130,8 +126,6 @@ fn any_protection_or_doubt_causes_a_reload() {
         vec![other_presence(E2EE)],
         vec![other_presence(&format!("<nick>jitsi_participant_e2ee.enabled</nick>{E2EE}"))],
         vec![other_presence("<p:jitsi_participant_e2ee.enabled xmlns:p='p'>true</p:jitsi_participant_e2ee.enabled >")],
-        vec![share(false)],
-        vec![sent_presence("<SourceInfo>?</SourceInfo>")],
         vec![own_presence(ROOM, "type='unavailable'"), other_presence(&status(100)), open(ROOM)],
         vec![own_presence(ROOM, "type='unavailable'"), own_presence(ROOM, "")],
         vec![Step::Client(format!("<presence to='{ROOM}/me' type='unavailable'/>"))],
@@ -151,22 +145,18 @@ fn any_protection_or_doubt_causes_a_reload() {
 }
 
 #[test]
-fn client_that_was_prompted_rejoins_with_an_open_microphone_only_if_it_has_the_script() {
-    let password = || sent_presence("<x xmlns='http://jabber.org/protocol/muc'><password>x</password></x>");
-    let login = || Step::Client("<iq type='set'><conference room='board' session-id='1'/></iq>".into());
-    let script = "<ends-share xmlns='urn:roompin:1'/>";
+fn evidence_has_the_fields_of_release_0_4_0() {
+    let released = serde_json::json!({
+        "room": ROOM, "open": true, "moderated": [], "rules": null, "encrypted": false, "sharing": false,
+        "recorder": false, "incomplete": false,
+    });
+    assert_eq!(serde_json::to_value(play(in_open_room(), &[script()]).evidence).unwrap(), released);
 
-    for (muted, script, rejoins) in [(false, "", false), (true, "", true), (false, script, true)] {
-        for prompt in [password(), login()] {
-            let microphone = format!(r#"{script}<SourceInfo>{{"me-a0":{{"muted":{muted}}}}}</SourceInfo>"#);
-            let steps = [prompt, own_presence(ROOM, ""), open(ROOM), sent_presence(&microphone)];
-
-            let observer = play(Observer::default(), &steps);
-            assert_eq!(observer.verdict(|_| true) == Verdict::Rejoin(ROOM), rejoins, "{steps:?}");
-
-            // Earlier releases must be able to read the state of a client that has the script.
-            assert_eq!(serde_json::to_string(&observer.evidence).unwrap().contains("prompted"), script.is_empty());
-        }
+    let mut prompted = released.clone();
+    prompted["prompted"] = true.into();
+    for state in [released, prompted] {
+        let evidence: Evidence = serde_json::from_value(state).unwrap();
+        assert!(evidence.has_script() && evidence.verdict(|_| true) == Verdict::Rejoin(ROOM));
     }
 }
 
@@ -218,7 +208,6 @@ fn protected_room_is_rejoined_only_with_the_rules_that_the_module_announced_last
         (false, vec![inside(), seat(), leaves(ROOM), own_presence("1@breakout.test", "")]),
         (false, vec![inside(), seat(), rules("muc.test", "newer", "")]),
         (false, vec![inside(), seat(), other_presence(E2EE)]),
-        (false, vec![inside(), seat(), share(false)]),
         (false, vec![inside(), rules("mallory@meet.test/x", "kept", "")]),
     ] {
         let observer = play(Observer::default(), &steps);
@@ -296,6 +285,7 @@ fn declared_rules_bridge_a_gap_only_if_the_room_keeps_them() {
                 play(Observer { declared: declared(), ..observer }, &[resume(), Step::Shard(response.into())]);
 
             let observer = play(observer, &later);
+            assert!(observer.evidence.has_script());
             assert_eq!(observer.verdict(|id| id == kept) == Verdict::Rejoin(ROOM), rejoins, "{response}, {later:?}");
         }
     }

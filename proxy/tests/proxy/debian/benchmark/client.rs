@@ -17,7 +17,7 @@ use super::site::PROXY_ADDRESS;
 use crate::support::{CONFERENCE, DOMAIN};
 
 /// The content of a Jitsi client's presence.
-const PRESENCE: &str = "<stats-id>Marcelle-x4F</stats-id>\
+const PRESENCE: &str = "<stats-id>Marcelle-x4F</stats-id><ends-share xmlns='urn:roompin:1'/>\
     <c xmlns='http://jabber.org/protocol/caps' hash='sha-1' node='https://jitsi.org/jitsi-meet' ver='7+vUdqxcbC4='/>\
     <SourceInfo>{\"1a2b3c4d-a0\":{\"muted\":true},\"1a2b3c4d-v0\":{\"muted\":true}}</SourceInfo>\
     <jitsi_participant_codecList>av1,vp8,vp9,h264</jitsi_participant_codecList>\

@@ -7,7 +7,10 @@ use serde_json::{Value, json};
 use tokio::time::{sleep, timeout};
 
 use crate::{
-    prosody::{resumption::ResumableClient, xml::Element},
+    prosody::{
+        resumption::{PAGE_SCRIPT, ResumableClient},
+        xml::Element,
+    },
     support::{CONFERENCE, DOMAIN, prosody::token},
 };
 
@@ -135,7 +138,7 @@ impl Person {
     /// The first half of [`Self::join`].
     pub(super) async fn send_join(&mut self, room: &str, password: &str) {
         let attributes = format!("to='{room}/{}'", self.name);
-        let mut content = format!("<x xmlns='{MUC}'><password>{password}</password></x>");
+        let mut content = format!("<x xmlns='{MUC}'><password>{password}</password></x>{PAGE_SCRIPT}");
         if self.has_display_name {
             content += "<nick xmlns='http://jabber.org/protocol/nick'>Name</nick>";
         }

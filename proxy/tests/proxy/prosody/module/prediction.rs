@@ -62,7 +62,7 @@ async fn prediction_of_either_replica_equals_the_outcome() {
         let mut outsider = site.person(0, "outsider", "board").await;
         assert_eq!(outsider.enter("").await, NEEDS_PASSWORD);
 
-        // A page without the script changes networks.
+        // A page changes networks, and names no rules when it resumes.
         let _old_network = std::mem::replace(&mut member.client.session, Session::Closed);
         member.client.resume(&member.base, 0).await.unwrap();
 
@@ -112,10 +112,7 @@ async fn page_with_the_script_is_predicted_to_reload_on_a_shard_without_the_modu
         let query = "<query xmlns='http://jabber.org/protocol/disco#info'/>";
         person.client.session.send_iq("get", &person.room, query).await.unwrap();
     }
-    until_predicted(site.cluster.proxy(0), MOVE, json!({"continuing": 2, "rooms": 1})).await;
-
-    member.send("presence", &format!("to='{}'", member.nick()), "<page xmlns='urn:roompin:1' missing=''/>").await;
-    until_predicted(site.cluster.proxy(0), MOVE, json!({"continuing": 1, "rules": 1, "rooms": 1})).await;
+    until_predicted(site.cluster.proxy(0), MOVE, json!({"continuing": 0, "rules": 2, "rooms": 1})).await;
 }
 
 #[tokio::test]
@@ -210,8 +207,8 @@ async fn status_warns_while_the_latest_page_lacks_internals_of_the_application()
     site.sync("a").await;
 
     let found = poll_until("the warning", warnings, |found| *found != json!([])).await;
-    let cause = "pages report that this release of Jitsi lacks something that the page script needs, so microphones and \
-                 cameras stay off after a move; the chat is not reopened";
+    let cause = "pages report that this release of Jitsi lacks something that the page script needs, so pages reload \
+                 instead of rejoining; microphones and cameras stay off after a move; the chat is not reopened";
     assert_eq!(found.as_array().unwrap().len(), 1);
     assert_eq!(found[0]["cause"], cause);
     assert!(found[0]["severity"] == "warning" && found[0]["subjects"] == json!(["a"]), "{found}");
