@@ -7,7 +7,7 @@ use std::{net::IpAddr, sync::Arc, time::Duration};
 use http::{HeaderName, HeaderValue};
 use ipnet::IpNet;
 use proxy_base::socket_options::LOST_PEER_TIMEOUT;
-use proxy_config::{AccessLog, Config, Extensions, Front, Jitsi, RouteAction, Tunnels, Upstream};
+use proxy_config::{AccessLog, AcmeChallenge, Config, Extensions, Front, Jitsi, RouteAction, Tunnels, Upstream};
 use proxy_routing::routing::{RequestTarget, Routed, service::RouteTlsError};
 use router_core::{
     bans::Bans,
@@ -34,6 +34,8 @@ pub struct Settings {
     xmpp_domains: Vec<String>,
     pub(crate) routes: Routes,
     pub relays: RelayServers,
+    /// The domains whose TLS-ALPN-01 challenges are answered. Another replica must not obtain certificates for others.
+    pub(crate) tls_alpn_domains: Vec<String>,
     pub(crate) banned: List<Bans>,
     /// Whether connections to shards start with a PROXY header (`shards.send_proxy`).
     sends_proxy: bool,
@@ -54,6 +56,8 @@ impl Settings {
     /// Fails if a route's CA file has become unusable since validation.
     pub fn of(config: &Config, extensions: &Extensions) -> Result<Self, RouteTlsError> {
         let public = extensions.jitsi.as_ref().map(Jitsi::host_name);
+        let acme = config.tls.as_ref().and_then(|tls| tls.acme.as_ref());
+        let tls_alpn = acme.filter(|acme| acme.challenge == AcmeChallenge::TlsAlpn01);
 
         Ok(Self {
             front: config.front.clone(),
@@ -67,6 +71,7 @@ impl Settings {
             xmpp_domains: public.into_iter().chain([DOCKER_DOMAIN]).map(str::to_owned).collect(),
             routes: Routes::new(config)?,
             relays: RelayServers::new(config)?,
+            tls_alpn_domains: tls_alpn.map(|acme| acme.domains.clone()).unwrap_or_default(),
             banned: List::new("rooms.banned_file", config.rooms.banned.clone(), config.rooms.banned_file.as_ref()),
             sends_proxy: config.shards.send_proxy.is_some(),
             has_services: config.routes.iter().any(|route| matches!(route.action, RouteAction::Forward(_))),

@@ -44,7 +44,8 @@ impl ConnectionHandler {
                 () = self.closing() => return None,
             };
 
-            let validation = hello.as_ref().filter(|hello| hello.is_validation);
+            let is_own = |name: &str| settings.tls_alpn_domains.iter().any(|domain| domain.eq_ignore_ascii_case(name));
+            let validation = hello.as_ref().filter(|hello| hello.is_validation && is_own(&hello.server_name));
             if let Some(pending) = validation.and_then(|hello| tls.challenges.find(&hello.server_name)) {
                 match challenge::server_config(&pending) {
                     Ok(config) => drop(self.tls_handshake(config, tcp, peer, permit, deadline).await),

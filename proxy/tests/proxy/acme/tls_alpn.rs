@@ -12,7 +12,7 @@ use tokio::{
 use super::{fixture::*, gateway::Gateway};
 use crate::{
     support::{Port, TestProxy, cluster::TestCluster, pebble::Pebble, until},
-    tls::client::Tls,
+    tls::{certificates::Certificates, client::Tls},
 };
 
 /// Returns an authority, and the listener that it takes for port 443.
@@ -77,4 +77,36 @@ async fn two_replicas_behind_one_address_order_at_the_same_time() {
         assert_eq!(issued_names(&chain(proxy).await), ["meet.example"]);
         assert_eq!(proxy.metric(FAILED).await, 0.0);
     }
+}
+
+#[tokio::test]
+#[ignore = "needs pebble: make test-all"]
+async fn replica_answers_only_the_challenges_that_it_could_order_itself() {
+    let (closed, mut cluster) = (Port::reserve(), TestCluster::new(1).await);
+    let (pebble, public) = authority(&closed).await;
+    let certificates = Certificates::new();
+    certificates.issue("own", &["meet.example"]);
+
+    // Only the first replica reaches the authority.
+    let fields = replica_fields(&cluster);
+    let idle = tls_only(&pebble, &format!("https://{}/dir", closed.address()), &fields);
+    let files = format!("{{chain: '{0}/own/tls.crt', key: '{0}/own/tls.key'}}", certificates.path().display());
+    let sections = [
+        tls_only(&pebble, &pebble.directory(), &fields),
+        idle.clone(),
+        idle.replace("tls-alpn-01", "http-01"),
+        idle.replace("meet.example", "other.example"),
+        format!("tls: {{listen: \"@LISTEN@\", certificates: [{files}]}}\n"),
+    ]
+    .map(|text| &*text.leak());
+    cluster.start_replicas(sections.len(), |replica, config| config.more = sections[replica]).await;
+
+    // The authority connects once the replicas have accepted the challenge.
+    let _validation = public.accept().await.unwrap();
+    let answers = async |replica: usize| {
+        let result = Tls::new().alpn(&["acme-tls/1"]).try_connect(cluster.proxy(replica).front()).await;
+        !result.is_err_and(|error| error.to_string().contains("NoApplicationProtocol"))
+    };
+    until("the challenge is shared", async || answers(1).await).await;
+    assert_eq!([answers(2).await, answers(3).await, answers(4).await], [false; 3]);
 }
