@@ -16,8 +16,8 @@ pub enum Fitness {
     Broken(String),
     /// The shard admits people whom it should not. It is marked as down, even if no other shard is available.
     Exposed(String),
-    /// The shard may admit people whom it should not, but that is only inferred from its configuration. It gets no new
-    /// rooms as long as a shard that is not suspected can start meetings.
+    /// The shard may admit people whom it should not, or spoil meetings, but that is only inferred from its setup. It
+    /// gets no new rooms as long as a shard that is not suspected can start meetings.
     Suspect(String),
     /// The check timed out. This has the same effect as a health check that times out.
     Slow(String),

@@ -40,6 +40,8 @@ pub struct Assessment {
     pub exposure: Option<String>,
     /// Like `exposure`, but inferred from the shard's configuration. A plugin that we do not know may close the gap.
     pub suspicion: Option<String>,
+    /// A mistake in the setup that spoils meetings, although the shard passes the check.
+    pub(super) mistake: Option<String>,
     /// Whether `jitsi.login` requires a login, but the shard's current login could not be verified.
     pub is_unverified: bool,
     /// Whether the shard has ever been without a fault.
@@ -70,6 +72,9 @@ impl Assessment {
         let mut this = Self {
             faults: seen.faults().cloned().collect(),
             websocket: seen.is_websocket_checked().then_some(seen.connection_fault.is_none()),
+            mistake: health
+                .filter(|health| health.has("jicofo_not_admin"))
+                .map(|_| "Jicofo is not an admin of the MUC component".into()),
             seen,
             ..Self::default()
         };
@@ -258,7 +263,7 @@ impl Assessment {
             Some(fault @ Fault::Timeout(_)) if !self.seen.site.is_unset("websocket") => {
                 Fitness::Slow(format!("meeting check: {fault}"))
             }
-            _ => Fitness::Fit,
+            _ => self.mistake.clone().map_or(Fitness::Fit, Fitness::Suspect),
         }
     }
 
@@ -395,6 +400,12 @@ mod tests {
             assert_eq!(shard.protection.unwrap().proven, expected, "{shard:?}");
             earlier = shard.protection;
         }
+    }
+
+    #[test]
+    fn shard_whose_jicofo_is_no_admin_yields_to_others() {
+        let shard = assess(None, None, Observation::default(), json!({"flags": {"jicofo_not_admin": true}}));
+        assert!(matches!(shard.fitness(), Fitness::Suspect(_)), "{shard:?}");
     }
 
     #[test]

@@ -253,6 +253,9 @@ impl Checker {
         let restored = self.state.restored.lock().remove(&shard.name);
         assessment.keep_protection(checked.assessment.as_ref().map_or(restored, |previous| previous.protection));
         assessment.compare_login(logins);
+        if checked.audit.split.is_some() {
+            assessment.mistake = Some("its addresses lead to different Prosodys".into());
+        }
         if is_site_served {
             assessment.expect_site();
         }

@@ -118,19 +118,22 @@ async fn expiry_of_a_shards_certificate_is_announced_only_if_it_would_matter() {
 #[tokio::test]
 #[ignore = "needs Prosody and nginx: make test-all"]
 async fn addresses_of_one_shard_must_lead_to_one_prosody() {
-    let Shards(a, b) = Shards::start(OPEN, OPEN).await;
+    let (Shards(a, b), c) = tokio::join!(Shards::start(OPEN, OPEN), Shard::start("c", OPEN));
     let second_web = Port::reserve();
     let _nginx = nginx(tempfile::tempdir().unwrap(), second_web.address(), a.address(), false).await;
 
     let with = |other| {
         let shard = format!("{{name: jitsi, addresses: ['{}', '{other}']}}", a.address());
-        format!("shards: {{static: [{shard}]}}\njitsi: {{domain: meet.example}}\n")
+        let sound = format!("{{name: c, address: '{}'}}", c.address());
+        format!("shards: {{static: [{shard}, {sound}]}}\njitsi: {{domain: meet.example}}\n")
     };
     let proxy = TestProxy::start(&with(b.address())).await;
     until_status(&proxy, 2, "lead to different Prosodys").await;
+    proxy.until_state("jitsi", "draining").await;
 
     assert!(proxy.reload(&with(second_web.address())).await);
     until_status(&proxy, 0, "No problem found").await;
+    proxy.until_state("jitsi", "ready").await;
 }
 
 #[tokio::test]

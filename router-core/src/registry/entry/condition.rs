@@ -7,9 +7,9 @@
 //! | refuses connections, is unreachable, or reports that Prosody is gone | never | move |
 //! | has a fault that ends calls for [`MOVE_DELAY`], or is silent for [`MAX_SILENCE`] | only if no shard works | move to a working shard |
 //! | has another fault that keeps meetings from starting for [`MOVE_DELAY`] | only if no shard works | likewise, unless they have a call |
-//! | is slow or unchecked, or may be too open | only if no other shard is in a better condition | stay |
+//! | is slow or unchecked, or is suspect | only if no other shard is in a better condition | stay |
 //!
-//! A shard that only this replica cannot use still ranks above one that may be too open.
+//! A shard that only this replica cannot use still ranks above one that is suspect.
 //!
 //! `router::calls` defines what a call is. A room that has lost its media does not wait: see `router::media_loss`.
 
@@ -73,7 +73,7 @@ impl FaultTimer {
 pub(in crate::registry) struct Condition {
     cannot_start_meetings: bool,
     is_unchecked: bool,
-    may_be_open: bool,
+    is_suspect: bool,
     is_outvoted: bool,
     responsiveness: Responsiveness,
 }
@@ -85,7 +85,7 @@ impl ShardRecord {
         Condition {
             cannot_start_meetings: self.cannot_start_meetings() && !is_outvoted,
             is_unchecked: self.fitness == Some(Fitness::Unchecked),
-            may_be_open: matches!(self.fitness, Some(Fitness::Suspect(_))),
+            is_suspect: matches!(self.fitness, Some(Fitness::Suspect(_))),
             is_outvoted,
             responsiveness: self.responsiveness,
         }
