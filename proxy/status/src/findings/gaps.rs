@@ -70,7 +70,7 @@ impl Gap {
         matches!(self, Self::SameSettings | Self::OwnName | Self::BridgeName)
     }
 
-    /// Returns the finding for the gap, unless another rule or the line about survival reports it. `muc` is the shard's `hosts.muc`.
+    /// Returns the finding for the gap, unless it is reported elsewhere. `muc` is the shard's `hosts.muc`.
     fn finding(self, muc: &str) -> Option<Finding> {
         let warning = |cause: &str, cure: &str| Some(Warning.finding("rejoin", cause, cure));
 
