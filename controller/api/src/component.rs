@@ -155,7 +155,7 @@ pub struct RecorderSpec {
     pub recording_deadline: Option<TimeText>,
 
     /// S3 bucket that finished recordings are uploaded to. Without this field or `finalizeScriptCM`, a recording waits
-    /// in its pod for 24 hours, and is then deleted with the pod.
+    /// in its pod until you remove its files.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub bucket: Option<BucketSpec>,
 

@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde_json::{Map, Value, json};
 
 use crate::{
+    recordings,
     report::{OVERRIDDEN, Origin, Report, Verdict},
     rules::{COMPONENTS, REGISTERED_USERS},
     setting::path,
@@ -54,9 +55,12 @@ pub(crate) struct Tag {
 
 #[derive(Default)]
 pub(crate) struct Draft {
-    name: String,
+    pub(crate) name: String,
     pub(crate) spec: Value,
-    pub(crate) web_files: Map<String, Value>,
+    /// The contents of the ConfigMap.
+    pub(crate) files: Map<String, Value>,
+    /// The values below `jibri.persistence`.
+    pub(crate) recordings: BTreeMap<&'static str, String>,
     pub(crate) report: Report,
     /// The setting that determines each field.
     origins: BTreeMap<String, Origin>,
@@ -70,7 +74,7 @@ pub(crate) struct Draft {
 /// The result of an import.
 pub(crate) struct Imported {
     pub(crate) jitsi: Value,
-    /// The Secret and the ConfigMap, if the Jitsi needs them.
+    /// The Secret, the ConfigMap and the claim for recordings, if the Jitsi needs them.
     pub(crate) others: Vec<Value>,
     pub(crate) report: Report,
     /// The intended number of shards, if the Jitsi is written with `shards: 0` because the operator must first make a
@@ -274,10 +278,11 @@ impl Draft {
         self.disabled_login();
         self.accounts();
 
+        let claim = recordings::keep_on_volume(&mut self);
         let lacks_values = self.variables.values().any(|(content, _)| matches!(content, Content::Missing));
         let secrets = self.environment();
         let metadata = json!({"name": self.object_name()});
-        let Self { name, mut spec, web_files, mut report, origins, .. } = self;
+        let Self { name, mut spec, files, mut report, origins, .. } = self;
 
         report.extend(origins.into_iter().map(|(field, origin)| (origin, Verdict::Carried(field))));
         report.sort();
@@ -293,10 +298,11 @@ impl Draft {
         let withheld_shards =
             is_blocked.then(|| std::mem::replace(&mut spec["shards"], 0.into()).as_u64().unwrap_or(1));
 
-        let others = [("Secret", "stringData", secrets), ("ConfigMap", "data", web_files)]
+        let others = [("Secret", "stringData", secrets), ("ConfigMap", "data", files)]
             .into_iter()
             .filter(|(kind, _, data)| !data.is_empty() || (*kind == "Secret" && lacks_values))
             .map(|(kind, key, data)| json!({"apiVersion": "v1", "kind": kind, "metadata": metadata, key: data}))
+            .chain(claim)
             .collect();
         let jitsi =
             json!({"apiVersion": "apps.jit.si/v1alpha1", "kind": "Jitsi", "metadata": {"name": name}, "spec": spec});

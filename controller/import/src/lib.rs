@@ -13,6 +13,7 @@ mod convert;
 mod dotenv;
 mod draft;
 mod parent;
+mod recordings;
 mod release;
 mod report;
 mod rules;

@@ -7,8 +7,8 @@
 
 use self::Action::{
     Advise, Block, Constant, Decide, Domain, Environment, EnvironmentSources, Field, Hosts, Image, IngressTls, Jigasi,
-    Joined, JwtSecret, List, Matches, Mentions, Modules, Number, Refer, Skip, SkipSection, Switch, Tag, Text, Variable,
-    WebFile,
+    Joined, JwtSecret, List, Matches, Mentions, Modules, Number, Recordings, Refer, Skip, SkipSection, Switch, Tag,
+    Text, Variable, WebFile,
 };
 
 #[derive(Clone, Copy)]
@@ -36,6 +36,8 @@ pub(crate) enum Action {
     /// Stores the value in a ConfigMap. The arguments are the key in that ConfigMap, and the field of the spec that is
     /// set to refer to the ConfigMap.
     WebFile(&'static str, &'static str),
+    /// Records a setting of the volume on which recordings are kept.
+    Recordings(&'static str),
     Domain,
     Hosts,
     IngressTls,
@@ -120,8 +122,9 @@ const MOUNTED: Action = Advise(&Environment, "unless the image has this path, mo
 const PADS: &str = "pads get random names and are not stored; see 'etherpad.names' and 'etherpad.claimName'";
 const PAD_SETTINGS: &str = "not imported; add it to 'etherpad.env' or 'etherpad.volumes'";
 const SELECTORS: &str = "check its label selectors, because the pods' labels change";
-const RECORDINGS: &str = "a recording is now deleted with its pod after one day; set 'jibri.bucket', or \
-    'jibri.finalizeScriptCM' with a script that exits with 0 only if it has stored a copy";
+const OLD_RECORDINGS: &str = "new recordings are copied to a claim in the Jitsi's namespace; copy the old ones before \
+    you remove the old installation, which may delete its volume";
+const RECORDINGS: &str = "without 'jibri.bucket' or a volume, each recording waits in its pod until you remove it";
 const RECORDING_VOLUME: Action = Decide(
     "new recordings are no longer kept here (docs/migrate-kubernetes.md#recordings-on-a-volume); copy the old ones \
      before you remove the old installation, which may delete its volume",
@@ -189,7 +192,10 @@ pub(crate) const HELM: &[Rule] = &[
     ("web.custom.defaults.*_js @.custom.defaults._logging_properties", Decide(FILES)),
     ("web.custom prosody.custom jicofo.custom web.extraFiles prosody.extraFiles jicofo.extraFiles", Block(FILES)),
     ("web.extra*Containers prosody.extra*Containers jicofo.extra*Containers", Block(FILES)),
-    ("jibri.persistence", RECORDING_VOLUME),
+    ("jibri.persistence.enabled", Advise(&Recordings("enabled"), OLD_RECORDINGS)),
+    ("jibri.persistence.existingClaim", Advise(&Refer(&Recordings("existingClaim")), SHARED_CLAIM)),
+    ("jibri.persistence.size", Recordings("size")),
+    ("jibri.persistence.storageClassName", Recordings("storageClassName")),
     ("jibri.recordingDir", RECORDING_DIRECTORY),
     ("jibri.custom.other._finalize_sh", FINALIZE_SCRIPT),
     ("@.custom @.extraFiles @.extra*Containers", Decide(FILES)),

@@ -250,8 +250,8 @@ fn value_whose_meaning_changes_needs_a_decision() {
     let claim = "extraVolumes: [{name: a, persistentVolumeClaim: {claimName: a}}]";
 
     for (source, text, name, advice) in [
-        (JitsiHelm, jibri(""), "jibri.enabled", "exits with 0 only if it has stored a copy"),
-        (JitsiHelm, jibri("persistence: {enabled: true}"), "jibri.persistence", "copy the old ones"),
+        (JitsiHelm, jibri(""), "jibri.enabled", "waits in its pod"),
+        (JitsiHelm, jibri("persistence: {enabled: true}"), "jibri.persistence.enabled", "copy the old ones"),
         (JitsiHelm, jibri("custom: {other: {_finalize_sh: a}}"), "_finalize_sh", "Exit status 0 now deletes"),
         (JitsiHelm, jibri("recordingDir: /nfs"), "jibri.recordingDir", "no longer kept here"),
         (JitsiHelm, jibri("extraEnvs: {JIBRI_RECORDING_DIR: /nfs}"), "JIBRI_RECORDING_DIR", "no longer kept here"),
@@ -273,6 +273,31 @@ fn value_whose_meaning_changes_needs_a_decision() {
 
         assert!(report.lines().any(is_decision), "{text}\n{report}");
     }
+}
+
+#[test]
+fn persistent_recordings_are_copied_to_a_claim() {
+    let import = |values: &str| {
+        let volumes = "extraVolumes: [{name: own, emptyDir: {}}]";
+        convert(JitsiHelm, &[&format!("jibri: {{enabled: true, {volumes}, persistence: {{{values}}}}}")]).unwrap()
+    };
+
+    let imported = import("enabled: true, size: 32Gi, storageClassName: slow");
+    let (jibri, [script, claim]) = (&imported.jitsi["spec"]["jibri"], &imported.others[..]) else { panic!() };
+    assert_eq!(jibri["finalizeScriptCM"]["name"], script["metadata"]["name"]);
+    assert_eq!(jibri["volumes"][1]["persistentVolumeClaim"]["claimName"], claim["metadata"]["name"]);
+    assert_eq!(jibri["volumeMounts"], json!([{"name": jibri["volumes"][1]["name"], "mountPath": "/archive"}]));
+    assert!(script["data"]["finalize.sh"].as_str().unwrap().contains("/archive"));
+    assert_eq!(claim["spec"]["resources"]["requests"]["storage"], "32Gi");
+    assert_eq!(claim["spec"]["storageClassName"], "slow");
+    assert!(jibri["affinity"]["podAffinity"].is_object(), "only one node can mount the claim");
+
+    let imported = import("enabled: true, existingClaim: films");
+    assert_eq!(imported.jitsi["spec"]["jibri"]["volumes"][1]["persistentVolumeClaim"]["claimName"], "films");
+    assert_eq!(imported.others.len(), 1);
+
+    let imported = import("enabled: false, size: 32Gi");
+    assert!(imported.others.is_empty() && imported.jitsi["spec"]["jibri"].get("finalizeScriptCM").is_none());
 }
 
 #[test]

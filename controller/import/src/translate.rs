@@ -159,8 +159,12 @@ impl Step<'_> {
                 draft.set_variable(&self.setting.origin, None, "JWT_APP_SECRET", Content::Reference(source));
             }
             Action::WebFile(key, field) => {
-                draft.web_files.insert(key.to_owned(), self.known()?.text()?.into());
+                draft.files.insert(key.to_owned(), self.known()?.text()?.into());
                 self.set(field, json!({"name": draft.object_name()}), draft)?;
+            }
+            Action::Recordings(key) => {
+                draft.recordings.insert(key, self.known()?.text()?);
+                self.set("jibri.finalizeScriptCM", json!({"name": draft.object_name()}), draft)?;
             }
             Action::Domain => self.domain(draft)?,
             Action::Hosts => self.hosts(draft)?,

@@ -10,8 +10,8 @@ use std::{convert::Infallible, sync::Arc};
 use controller_api::REPORT;
 use controller_objects::validate::Adoption;
 use controller_plan::{
-    Note, elapsed,
-    recorders::{self, DeleteReason, REPORT_TIMEOUT, Recorder, RecorderState},
+    Note,
+    recorders::{self, DeleteReason, Recorder, RecorderState},
     report::{Busy, Report},
 };
 use futures_util::{StreamExt, stream};
@@ -83,19 +83,13 @@ impl Action {
 
 /// Chooses the action for a recorder in the given state. The controller normally leaves a pod alone while the pod
 /// belongs to a ReplicaSet. There are two exceptions: it isolates a busy pod from the ReplicaSet, and it deletes a pod
-/// that has finished recording so that the ReplicaSet creates a replacement.
-fn step(one: &Recorder, state: RecorderState, isolated: bool, now: jiff::Timestamp) -> Option<Action> {
+/// that has finished recording so that the ReplicaSet creates a replacement. A pod whose Jibri has crashed stays,
+/// because it has the recorded part.
+fn step(state: RecorderState, isolated: bool) -> Option<Action> {
     match state {
         RecorderState::Busy if !isolated => Some(Action::Isolate),
         RecorderState::Over(DeleteReason::Expired) => Some(Action::Delete(DeleteReason::Expired)),
         RecorderState::Over(why) if isolated => Some(Action::Delete(why)),
-        // Jibri restarted after the pod was isolated. The pod is idle, but no ReplicaSet counts it any more, so it is
-        // deleted as surplus.
-        RecorderState::Crashed if isolated => {
-            let old = |at| elapsed(at, now) > REPORT_TIMEOUT;
-            let has_no_recent_report = one.report.as_ref().and_then(|report| report.at).is_none_or(old);
-            has_no_recent_report.then_some(Action::Delete(DeleteReason::Surplus))
-        }
         _ => None,
     }
 }
@@ -152,7 +146,7 @@ async fn manage_recorder(context: &Context, pod: Pod, adoption: &Adoption) {
     }
 
     let (states, _) = recorders::classify_all(std::slice::from_ref(&one), now);
-    let Some(step) = step(&one, states[0], isolated, now) else { return };
+    let Some(step) = step(states[0], isolated) else { return };
 
     match act(context, &pod, adoption, &one, step).await {
         Ok(()) => {
@@ -171,18 +165,15 @@ async fn act(
     one: &Recorder,
     step: Action,
 ) -> Result<(), apply::Error> {
-    let Action::Delete(why) = step else {
+    if step == Action::Isolate {
         let last_report = one.answer.clone().unwrap_or_default();
         let isolated = isolate(&context.client, pod, adoption, &last_report);
         return write(&context.leadership, "isolate a recorder", isolated).await.map(drop);
-    };
+    }
 
     let api: Api<Pod> = Api::namespaced(context.client.clone(), &pod.namespace().unwrap_or_default());
     let params = DeleteParams {
-        preconditions: Some(Preconditions {
-            uid: pod.uid(),
-            resource_version: if why.careful() { pod.resource_version() } else { None },
-        }),
+        preconditions: Some(Preconditions { uid: pod.uid(), resource_version: None }),
         ..DeleteParams::default()
     };
 
@@ -191,41 +182,25 @@ async fn act(
 
 #[cfg(test)]
 mod tests {
-    use jiff::Timestamp;
-
     use super::*;
 
     #[test]
     fn pods_are_left_to_their_replica_set_unless_busy_or_expired() {
-        let now = Timestamp::from_second(10_000).unwrap();
-        let report_with = |busy, ago| {
-            Some(Report {
-                at: now.checked_sub(jiff::SignedDuration::from_secs(ago)).ok(),
-                busy: Some(busy),
-                ..Report::default()
-            })
-        };
-        let one = |report| Recorder { report, ..Recorder::default() };
-        let at = |state, isolated| step(&one(report_with(Busy::Busy, 10)), state, isolated, now);
-        assert_eq!(at(RecorderState::Busy, false), Some(Action::Isolate));
-        assert_eq!(at(RecorderState::Busy, true), None);
+        assert_eq!(step(RecorderState::Busy, false), Some(Action::Isolate));
+        assert_eq!(step(RecorderState::Busy, true), None);
         for isolated in [false, true] {
             assert_eq!(
-                at(RecorderState::Over(DeleteReason::Expired), isolated),
+                step(RecorderState::Over(DeleteReason::Expired), isolated),
                 Some(Action::Delete(DeleteReason::Expired))
             );
-            assert_eq!(at(RecorderState::Unknown, isolated), None);
-            assert_eq!(at(RecorderState::Leaving, isolated), None);
+            assert_eq!(step(RecorderState::Unknown, isolated), None);
+            assert_eq!(step(RecorderState::Leaving, isolated), None);
         }
         for why in [DeleteReason::Ended, DeleteReason::Silent, DeleteReason::Stuck] {
-            assert_eq!(at(RecorderState::Over(why), false), None, "the pod is left to its ReplicaSet");
-            assert_eq!(at(RecorderState::Over(why), true), Some(Action::Delete(why)));
+            assert_eq!(step(RecorderState::Over(why), false), None, "the pod is left to its ReplicaSet");
+            assert_eq!(step(RecorderState::Over(why), true), Some(Action::Delete(why)));
         }
-        assert_eq!(at(RecorderState::Spare, false), None);
-        assert_eq!(at(RecorderState::Crashed, true), None, "the recording may have just started");
-        assert_eq!(
-            step(&one(report_with(Busy::Busy, 181)), RecorderState::Crashed, true, now),
-            Some(Action::Delete(DeleteReason::Surplus))
-        );
+        assert_eq!(step(RecorderState::Spare, false), None);
+        assert_eq!(step(RecorderState::Crashed, true), None, "the pod has the recorded part");
     }
 }

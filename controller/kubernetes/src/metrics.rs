@@ -50,10 +50,11 @@ const WARNINGS: [&str; 6] =
     ["DrainDeadlineExceeded", "Evacuating", "NoAnswer", "RecorderFailed", "RecordingLost", "RecordingWaits"];
 
 /// The reasons of the events that report the outcome of a recording, each with its value of the `outcome` label.
-const RECORDING_OUTCOMES: [(&str, &str); 6] = [
+const RECORDING_OUTCOMES: [(&str, &str); 7] = [
     ("RecordingStored", "stored"),
     ("RecordingIncomplete", "incomplete"),
     ("RecordingWaits", "waiting"),
+    ("RecordingRemoved", "removed"),
     ("RecordingLost", "lost"),
     ("RecordingFailed", "failed"),
     ("RecordingUnconfirmed", "unconfirmed"),

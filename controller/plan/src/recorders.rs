@@ -7,7 +7,7 @@
 //! A recorder stays busy until its recording has been uploaded to a bucket or collected (copied from the pod by an
 //! operator). The recording may have to wait, because no bucket is configured or the bucket does not respond. A
 //! waiting recorder counts neither as busy nor towards the maximum, so that other recordings can start. If Jibri
-//! crashes, a script in the pod stores the partial recording. If Jibri restarts instead, the pod is kept for a day.
+//! crashes, a script in the pod stores the partial recording. If Jibri restarts instead, the pod is kept.
 //!
 //! Two rules take precedence over all others. A busy recorder is not deleted until it reports that it has finished, its
 //! process has exited, or its node is gone. An unresponsive recorder is neither idle nor busy: it does not count as a
@@ -48,9 +48,6 @@ pub const UNHEALTHY_TIMEOUT: Duration = Duration::from_secs(300);
 /// Time after which a busy recorder without a session has failed to start recording. A session starts once all webhook
 /// subscribers have responded, which can take 2 s.
 pub const SESSION_START_TIMEOUT: Duration = Duration::from_secs(30);
-/// Time for which the pod of a recorder that crashed while recording is kept. The finalize script waits equally long
-/// for a recording to be collected.
-pub const CRASH_RETENTION: Duration = Duration::from_secs(24 * 3600);
 /// Deletion grace period, in seconds, for a recorder that has no recording to finish. The pod's own grace period is
 /// long enough for a whole recording, so a container that hangs would otherwise keep the pod for that long.
 pub const SHORT_GRACE_SECS: u32 = 60;
@@ -177,8 +174,6 @@ pub enum DeleteReason {
     Stuck,
     /// The recorder neither reports nor responds, and its kubelet reports it as not ready.
     Silent,
-    /// The recorder crashed while recording, and its retention period has expired.
-    Crashed,
     /// The recorder is idle and not needed. It is polled again before deletion, because a recording may have just
     /// started.
     Surplus,
@@ -202,7 +197,7 @@ impl DeleteReason {
         match self {
             Self::NodeGone => Some(0),
             Self::Expired | Self::Ended | Self::Stuck | Self::Silent => Some(SHORT_GRACE_SECS),
-            Self::NeverBegan | Self::Crashed | Self::Surplus | Self::Outdated => None,
+            Self::NeverBegan | Self::Surplus | Self::Outdated => None,
         }
     }
 
@@ -216,7 +211,6 @@ impl DeleteReason {
             Self::NeverBegan => "never_began",
             Self::Stuck => "stuck",
             Self::Silent => "silent",
-            Self::Crashed => "crashed",
             Self::Surplus => "surplus",
             Self::Outdated => "outdated",
         }
@@ -226,7 +220,7 @@ impl DeleteReason {
 // Names from earlier releases.
 #[doc(hidden)]
 pub use self::{
-    CRASH_RETENTION as KEPT, DeleteReason as Why, REPORT_TIMEOUT as SILENCE, RecorderState as Sight,
-    SESSION_START_TIMEOUT as BEGIN, SHORT_GRACE_SECS as GRACE, STARTUP_TIMEOUT as START, UNHEALTHY_TIMEOUT as UNWELL,
-    classify_all as look, crashed_event as crashed, deletion_event as farewell, isolated_event as isolated,
+    DeleteReason as Why, REPORT_TIMEOUT as SILENCE, RecorderState as Sight, SESSION_START_TIMEOUT as BEGIN,
+    SHORT_GRACE_SECS as GRACE, STARTUP_TIMEOUT as START, UNHEALTHY_TIMEOUT as UNWELL, classify_all as look,
+    crashed_event as crashed, deletion_event as farewell, isolated_event as isolated,
 };

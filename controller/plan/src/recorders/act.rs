@@ -71,9 +71,7 @@ pub fn isolated_event(name: &str) -> Note {
 /// Returns the event for a recorder that restarted while recording.
 #[must_use]
 pub fn crashed_event(name: &str) -> Note {
-    let text = format!(
-        "Recorder {name} crashed while recording. The partial recording can be fetched from its pod for a day."
-    );
+    let text = format!("Recorder {name} crashed while recording. Copy the recorded part, and then delete the pod.");
     Note::warning("RecordingLost", text)
 }
 
@@ -122,21 +120,10 @@ pub fn deletion_event(recorder: &Recorder, why: DeleteReason) -> Option<Note> {
                  the connection. It is deleted."
             ),
         ),
-        DeleteReason::Silent if recorded => Note::warning(
-            "RecordingLost",
-            format!("Recorder {name} became unresponsive and unready while recording. It is deleted."),
-        ),
         DeleteReason::Silent | DeleteReason::Stuck => Note::warning(
             "RecorderStuck",
             format!("Recorder {name} did not start or has stopped working. It is deleted."),
         ),
-        DeleteReason::Crashed if recorder.reports_outcome => Note::warning(
-            "RecordingLost",
-            format!("Recorder {name} crashed a day ago without storing its recording, and is deleted."),
-        ),
-        DeleteReason::Crashed => {
-            Note::normal("RecorderFinished", format!("Recorder {name} crashed a day ago and is deleted."))
-        }
         DeleteReason::Surplus | DeleteReason::Outdated => return None,
     };
     Some(note)

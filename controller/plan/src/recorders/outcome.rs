@@ -20,12 +20,12 @@ pub struct Outcome {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "UPPERCASE")]
 pub enum SessionResult {
-    /// The recording was uploaded, collected, or accepted by a custom script.
+    /// The recording was uploaded, or accepted by a custom script.
     Stored,
     /// An error ended the recording, and the part before the error was stored.
     Incomplete,
-    /// The recording was not collected in time.
-    Lost,
+    /// The files were removed before they were stored, normally by an operator who has copied them.
+    Removed,
     /// The session failed and left no recording.
     Failed,
     /// The session had no file for the finalize script, as with a live stream.
@@ -43,10 +43,9 @@ impl Outcome {
                 "RecordingIncomplete",
                 format!("The recording of {name} ended early ({cause}). The recorded part is stored."),
             ),
-            SessionResult::Lost => Note::warning(
-                "RecordingLost",
-                format!("The recording of {name} is lost, because it was not collected within a day."),
-            ),
+            SessionResult::Removed => {
+                Note::normal("RecordingRemoved", format!("The recording of {name} was removed from its pod."))
+            }
             SessionResult::Failed => {
                 Note::warning("RecordingFailed", format!("Recorder {name} ended without a recording: {cause}."))
             }

@@ -5,12 +5,12 @@ use std::time::Duration;
 use jiff::Timestamp;
 
 use super::{
-    Busy, CRASH_RETENTION, DeleteReason, PodPhase, REPORT_TIMEOUT, Recorder, SESSION_START_TIMEOUT, STARTUP_TIMEOUT,
-    UNHEALTHY_TIMEOUT,
+    Busy, DeleteReason, PodPhase, REPORT_TIMEOUT, Recorder, SESSION_START_TIMEOUT, STARTUP_TIMEOUT, UNHEALTHY_TIMEOUT,
 };
 use crate::elapsed;
 
-/// Time within which a recorder must report the outcome of its recording, after it has reported the status `Expired`.
+/// Time within which a recorder must report the outcome of its recording, or that the recording waits, after it has
+/// reported the status `Expired`.
 const OUTCOME_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// State of a recorder.
@@ -129,8 +129,8 @@ fn classify(recorder: &Recorder, now: Timestamp) -> RecorderState {
         return RecorderState::Unwell;
     }
 
-    let awaits_outcome =
-        recorder.reports_outcome && recorder.expired_since.is_none_or(|at| elapsed(at, now) < OUTCOME_TIMEOUT);
+    let has_just_expired = recorder.expired_since.is_none_or(|at| elapsed(at, now) < OUTCOME_TIMEOUT);
+    let awaits_outcome = recorder.reports_outcome && (has_just_expired || recorder.waits.is_some());
     match (latest_status(recorder, now), recorder.label) {
         _ if recorder.outcome.is_some() => RecorderState::Over(DeleteReason::Expired),
         (Some((Busy::Expired, _)), _) if awaits_outcome => busy(recorder),
@@ -144,7 +144,7 @@ fn classify(recorder: &Recorder, now: Timestamp) -> RecorderState {
         (Some((Busy::Idle, _)), Some(Busy::Busy)) if recorder.answer.is_none() => busy(recorder),
         // A recorder records once and never returns to idle, so its process must have restarted.
         (Some((Busy::Idle, _)), Some(Busy::Busy)) => RecorderState::Crashed,
-        (Some((Busy::Idle, _)), Some(Busy::Expired)) => classify_crashed(recorder, now),
+        (Some((Busy::Idle, _)), Some(Busy::Expired)) => RecorderState::Waiting,
         // An unhealthy recorder gets a limited time to recover.
         (Some((Busy::Idle, false)), _) if unready.is_some_and(|time| time > UNHEALTHY_TIMEOUT) => {
             RecorderState::Over(DeleteReason::Stuck)
@@ -173,15 +173,6 @@ fn failed_to_start_session(recorder: &Recorder, now: Timestamp) -> bool {
     confirmed && recorder.no_session_since.is_some_and(|at| elapsed(at, now) >= SESSION_START_TIMEOUT)
 }
 
-/// Classifies a recorder that crashed while recording. It is retained so that the partial recording can be fetched.
-fn classify_crashed(recorder: &Recorder, now: Timestamp) -> RecorderState {
-    if recorder.waits.is_none_or(|at| elapsed(at, now) > CRASH_RETENTION) {
-        RecorderState::Over(DeleteReason::Crashed)
-    } else {
-        RecorderState::Waiting
-    }
-}
-
 /// Classifies a terminating recorder. The pod's grace period is long enough for a whole recording, which is too long if
 /// the recorder has finished or if its container keeps running after the process has exited.
 fn classify_terminating(recorder: &Recorder, unready: Option<Duration>, now: Timestamp) -> RecorderState {
@@ -204,16 +195,13 @@ fn classify_unresponsive(
     // The wait for a node is no part of the start.
     let started =
         if let PodPhase::Starting(since) = recorder.pod { since.max(recorder.created) } else { recorder.created };
-    // A container with the supervisor may only be slow to start, and stores the recording when it does.
-    let may_recover = |unready| recorder.reports_outcome || unready <= CRASH_RETENTION;
 
     match (recorder.pod, unready) {
         // No node fits the pod, and a replacement would be unschedulable too.
         (PodPhase::Unschedulable(_), _) if !ever_reported => RecorderState::Starting,
-        (_, Some(time)) if label == Some(Busy::Busy) && time > REPORT_TIMEOUT && may_recover(time) => {
-            RecorderState::Waiting
-        }
-        _ if label == Some(Busy::Expired) => classify_crashed(recorder, now),
+        // The container may only be slow to start, and its volume still has the recording.
+        (_, Some(time)) if label == Some(Busy::Busy) && time > REPORT_TIMEOUT => RecorderState::Waiting,
+        _ if label == Some(Busy::Expired) => RecorderState::Waiting,
         (_, Some(time)) if ever_reported && time > REPORT_TIMEOUT => RecorderState::Over(DeleteReason::Silent),
         (_, Some(_)) if !ever_reported && elapsed(started, now) > STARTUP_TIMEOUT => {
             RecorderState::Over(DeleteReason::Stuck)

@@ -128,10 +128,8 @@ fn unresponsive_busy_recorder_is_kept() {
     // The node controller marks all pods of an unreachable node as not ready, which says nothing about this recorder.
     assert_eq!(state_of(&Recorder { unreachable: true, ..unhealthy(9999) }), RecorderState::Waiting);
 
-    // Without the supervisor, nothing will store the recording. An operator has a day to copy it.
-    let old = Recorder { created: at(99_999), ..unhealthy(90_000) };
-    assert_eq!(state_of(&old), RecorderState::Over(DeleteReason::Silent));
-    assert_eq!(state_of(&Recorder { reports_outcome: true, ..old }), RecorderState::Waiting);
+    // Without the supervisor, nothing will store the recording, but an operator can still copy it.
+    assert_eq!(state_of(&Recorder { created: at(99_999), ..unhealthy(90_000) }), RecorderState::Waiting);
 }
 
 #[test]

@@ -64,19 +64,26 @@ has_media() {
     find "$folder" -type f ! -name metadata.json -size +0 2>/dev/null | grep -q .
 }
 
+# Files that disappear from the pod may have been copied, but nothing proves it.
+note_removal() {
+    [ "$result" = FAILED ] || result=REMOVED
+}
+
+# The arguments are the files that the last round could not upload. A room's name, and so a file's, can begin with a dot.
 upload_all() {
     while :; do
-        left=""
-        for file in "$folder"/*; do
-            [ ! -f "$file" ] || cut_up "$file" || left="$file (no disk space to split it)"
+        for file; do [ -e "$file" ] || note_removal; done
+        set --
+        for file in "$folder"/* "$folder"/.*; do
+            [ ! -f "$file" ] || cut_up "$file" || { set -- "$@" "$file"; why="no disk space to split it"; }
         done
-        [ -n "$left" ] || for file in "$folder"/*; do
+        [ $# -gt 0 ] || for file in "$folder"/* "$folder"/.*; do
             [ -f "$file" ] || continue
-            upload "$file" && rm -f "$file" || left="$file (HTTP status $status)"
+            upload "$file" && rm -f "$file" || { set -- "$@" "$file"; why="HTTP status $status"; }
         done
-        [ -n "$left" ] || return 0
+        [ $# -gt 0 ] || return 0
         say NOT_TAKEN
-        echo "not uploaded yet: $left" >&2
+        echo "not uploaded yet: $* ($why)" >&2
         sleep 30
         [ ! -s "$current_bucket" ] || read -r S3_URL S3_BUCKET S3_REGION <"$current_bucket"
     done
@@ -86,12 +93,12 @@ upload_all() {
 run_custom_script() {
     pause=30
     until "$custom_script" "$folder" 9>&-; do
-        has_media || { result=ENDED; return; }
+        has_media || { note_removal; return; }
         say SCRIPT_FAILED
         echo "the finalize script failed, and runs again in $pause seconds" >&2
         sleep "$pause"
 
-        has_media || return
+        has_media || { note_removal; return; }
         pause=$((pause < 240 ? pause * 2 : pause))
         [ ! -e "$current_script" ] || custom_script=$current_script
     done
@@ -99,14 +106,12 @@ run_custom_script() {
 
 # Waits for an operator to copy and delete the files. $1 is the reason.
 wait_for_collection() {
-    minutes=1440
     while has_media; do
-        [ "$minutes" -gt 0 ] || { result=LOST; return; }
         say "$1"
-        echo "the recording waits in $folder for $minutes minutes" >&2
+        echo "the recording waits in $folder until its files are removed" >&2
         sleep 60
-        minutes=$((minutes - 1))
     done
+    note_removal
 }
 
 if [ "$1" = --check-bucket ]; then
@@ -134,4 +139,3 @@ echo "$result" >"$state/result"
 echo "$folder" >"$state/finalized"
 # A Jibri that is shutting down stops the container as soon as this script exits. Leave time for the report.
 [ ! -e "$state/stopping" ] || sleep 20
-[ "$result" != LOST ]

@@ -138,8 +138,8 @@ fn group_status(kind: GroupKind, tally: Tally, decision: &scaling::Decision) -> 
 fn waiting_recordings_message(recorders: &RecordersModel, kind: GroupKind, number: i32) -> String {
     let advice = match kind {
         _ if recorders.bucket.is_some() || recorders.finalize.is_some() => "see the pods' logs for the cause",
-        GroupKind::SipJibri => "copy them within a day, and set spec.sipJibri.bucket",
-        _ => "copy them within a day, and set spec.jibri.bucket",
+        GroupKind::SipJibri => "copy and remove them, and set spec.sipJibri.bucket",
+        _ => "copy and remove them, and set spec.jibri.bucket",
     };
     format!("recordings await upload in {number} of its pods; {advice}")
 }

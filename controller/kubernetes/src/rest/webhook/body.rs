@@ -36,11 +36,8 @@ pub(super) enum WaitReason {
     NoBucket,
     /// The upload to the bucket has not succeeded yet.
     NotTaken,
-    /// The custom finalize script has failed.
+    /// The finalize script has failed.
     ScriptFailed,
-    /// The recording was not fetched in time, and the finalize script has stopped waiting. Only the script of an
-    /// earlier release sends this value.
-    Over,
 }
 
 /// Parsed body of a webhook request.

@@ -17,15 +17,11 @@ use crate::{
     rest::MANAGER,
 };
 
-/// Marks the pod as holding a waiting recording and publishes a warning event, unless the pod is already marked. For
-/// `WaitReason::Over`, only the event is published. Returns the outcome as a metric label.
+/// Marks the pod as holding a waiting recording and publishes a warning event, unless the pod is already marked.
+/// Returns the outcome as a metric label.
 pub(super) async fn note(hooks: &WebhookState, pod: &Pod, reason: WaitReason) -> Result<&'static str, Refusal> {
     let name = pod.name_any();
     let note = warning_event(&name, reason);
-    if reason == WaitReason::Over {
-        publish_event(hooks, pod, Some(note)).await;
-        return Ok("waits");
-    }
     if pod.annotations().contains_key(RECORDING_WAITS) {
         return Ok("same");
     }
@@ -50,7 +46,7 @@ fn warning_event(name: &str, reason: WaitReason) -> Note {
             "RecordingWaits",
             format!(
                 "Recorder {name} has finished a recording, but no bucket is configured: \
-                 fetch the recording from its pod within a day."
+                 copy the files from its pod, and then remove them."
             ),
         ),
         WaitReason::NotTaken => Note::warning(
@@ -62,13 +58,6 @@ fn warning_event(name: &str, reason: WaitReason) -> Note {
         WaitReason::ScriptFailed => Note::warning(
             "RecordingWaits",
             format!("The finalize script of recorder {name} failed, so its recording waits in the pod."),
-        ),
-        WaitReason::Over => Note::warning(
-            "RecordingLost",
-            format!(
-                "Recorder {name} is terminating and its recording is lost: no bucket is configured, \
-                 and the recording was not fetched within a day."
-            ),
         ),
     }
 }

@@ -173,6 +173,17 @@ store_partial_recording() {
     [ ! -s $state/directory ] || "$JIBRI_FINALIZE_RECORDING_SCRIPT_PATH" "$(cat $state/directory)"
 }
 
+# Jibri also ends its session if finalize.sh was killed. Reporting an outcome would then get the recording deleted.
+finish_storing() {
+    if [ "$JIBRI_FINALIZE_RECORDING_SCRIPT_PATH" != /config/finalize.sh ] || [ ! -s $state/directory ]; then return; fi
+
+    while [ ! -s $state/result ] && [ -d "$(cat $state/directory)" ]; do
+        report '"recordingWaits":"SCRIPT_FAILED"'
+        /config/finalize.sh "$(cat $state/directory)"
+        [ -s $state/result ] || sleep 30
+    done
+}
+
 report_outcome() {
     # Only the names of errors are taken from the logs, whose lines can contain passwords.
     errors=$(grep -soE 'net::ERR_[A-Z_]+|Error: [A-Za-z]+ (SESSION|SYSTEM)' /storage/logs/log.0.txt |
@@ -200,6 +211,7 @@ supervise() (
         keep_jibri_down >/dev/null 2>&1 8>&- &
         store_partial_recording
     fi
+    finish_storing
     report_outcome
     touch $state/done
 ) 8>$state/supervising

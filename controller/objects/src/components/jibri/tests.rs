@@ -115,22 +115,60 @@ fn large_recording_is_uploaded_in_parts() {
 
 // Uses real processes.
 #[test]
-fn recording_without_a_bucket_is_kept_for_a_day() {
-    let script = finalize();
-    assert!(script.contains("minutes=1440\n"));
-    let script = script.replace("minutes=1440", "minutes=5");
+fn recording_without_a_bucket_waits_until_it_is_removed() {
     let shell = Shell::new("0");
     fs::write(shell.path("session/metadata.json"), "{}").unwrap();
-    assert!(shell.run(&script, &[WEBHOOK]), "succeeds without a video file");
+    assert!(shell.run(&finalize(), &[WEBHOOK]), "succeeds without a video file");
     assert_eq!(shell.lines("slept").len(), 0);
     assert_eq!(shell.lines("state/result"), ["FAILED"]);
+
+    // The operator comes after 25 hours.
+    let operator = r#"sleep() { waited=$((${waited:-0} + $1)); [ $waited -lt 90000 ] || rm "$HERE/session/a.mp4"; }"#;
+    let webhook = r#"curl() { echo "$*" >>"$HERE/calls"; }"#;
     fs::write(shell.path("session/a.mp4"), "film").unwrap();
-    assert!(!shell.run(&script, &[WEBHOOK]), "fails if the recording is not fetched");
-    assert_eq!((shell.lines("slept").len(), shell.report_count("NO_BUCKET")), (5, 5));
-    assert_eq!(shell.lines("state/result"), ["LOST"]);
-    fs::write(shell.path("sleep"), "rm \"$HERE/session/a.mp4\"\n").unwrap();
-    assert!(shell.run(&script, &[WEBHOOK]), "succeeds once the recording is fetched");
-    assert_eq!(shell.lines("state/result"), ["STORED"]);
+    assert!(shell.run(&format!("{operator}\n{webhook}\n{}", finalize()), &[WEBHOOK]));
+    assert_eq!(shell.report_count("NO_BUCKET"), 1500);
+    assert_eq!(shell.lines("state/result"), ["REMOVED"]);
+}
+
+// Uses real processes.
+#[test]
+fn recording_that_is_removed_after_a_failure_does_not_count_as_stored() {
+    for script in [finalize(), finalize().replace("/config/custom-finalize.sh", "/bin/false")] {
+        let shell = Shell::new("22");
+        fs::write(shell.path("session/a.mp4"), "film").unwrap();
+        fs::write(shell.path("sleep"), "rm \"$HERE/session/a.mp4\"\n").unwrap();
+
+        assert!(shell.run(&script, &BUCKET));
+        assert_eq!(shell.lines("state/result"), ["REMOVED"]);
+    }
+}
+
+// Uses real processes.
+#[test]
+fn recording_whose_name_begins_with_a_dot_is_uploaded() {
+    let shell = Shell::new("0");
+    fs::write(shell.path("session/.net-course.mp4"), "film").unwrap();
+
+    assert!(shell.run(&finalize(), &BUCKET));
+    assert_eq!(shell.files("arrived"), [".net-course.mp4"]);
+}
+
+// Uses real processes.
+#[test]
+fn supervisor_stores_the_recording_if_the_finalize_script_was_killed() {
+    // The second attempt is killed too.
+    let fakes = "state=$HERE; echo $HERE/session >$state/directory; touch $state/captured
+        observe() { status=EXPIRED; }; protect_recording() { :; }
+        finalize() { [ ! -e $HERE/slept ] || echo STORED >$state/result; }";
+    let functions = supervisor_functions().replace("/config/finalize.sh", "finalize");
+
+    let shell = Shell::new("0");
+    let env = [WEBHOOK, ("JIBRI_FINALIZE_RECORDING_SCRIPT_PATH", "finalize")];
+    assert!(shell.run(&format!("{functions}\n{fakes}\nsupervise"), &env));
+
+    let reports = shell.lines("calls");
+    assert!(reports[0].contains("recordingWaits") && reports.last().unwrap().contains("STORED"), "{reports:?}");
 }
 
 // Uses real processes.

@@ -11,14 +11,13 @@ fn recorder_that_restarts_while_recording_is_retained_and_not_a_spare() {
     assert_eq!(state_of(&restarted), RecorderState::Crashed);
     assert_eq!(planned(1, 5, std::slice::from_ref(&restarted)), ["x-0=Expired", "+x-1"]);
     assert_eq!(crashed_event("x-0").reason, "RecordingLost");
-    // Once marked as crashed, the pod is kept for a day.
+    // Once marked as crashed, the pod is kept without a time limit.
     let kept = |ago, answer| Recorder { label: Some(Busy::Expired), waits: Some(at(ago)), answer, ..restarted.clone() };
-    let day = 24 * 3600;
-    assert_eq!(planned(1, 5, &[kept(day, report(Busy::Idle, 0)), spare(1)]), nothing());
-    assert_eq!(state_of(&kept(day, None)), RecorderState::Waiting);
-    assert_eq!(planned(1, 5, &[kept(day + 1, report(Busy::Idle, 0)), spare(1)]), ["-x-0 Crashed"]);
+    let week = 7 * 24 * 3600;
+    assert_eq!(planned(1, 5, &[kept(week, report(Busy::Idle, 0)), spare(1)]), nothing());
+    assert_eq!(state_of(&kept(week, None)), RecorderState::Waiting);
     // Jicofo does not know about the crash, and may select the recorder again.
-    assert_eq!(planned(1, 5, &[kept(day + 1, report(Busy::Busy, 0)), spare(1)]), ["x-0=Busy"]);
+    assert_eq!(planned(1, 5, &[kept(week, report(Busy::Busy, 0)), spare(1)]), ["x-0=Busy"]);
 }
 
 /// Recordings stay in the pod if the storage bucket does not respond or if no bucket is configured.
@@ -77,7 +76,7 @@ fn recorder_with_nothing_to_finish_gets_a_one_minute_grace_period() {
     for why in [DeleteReason::Expired, DeleteReason::Ended, DeleteReason::Silent, DeleteReason::Stuck] {
         assert_eq!(why.grace(), Some(60), "{why:?}");
     }
-    for why in [DeleteReason::Surplus, DeleteReason::Outdated, DeleteReason::Crashed] {
+    for why in [DeleteReason::Surplus, DeleteReason::Outdated] {
         assert_eq!(why.grace(), None, "a recording may have just started: {why:?}");
     }
     // The pod is terminating with a grace period of hours, after an external deletion or a scale-down.
@@ -113,6 +112,8 @@ fn expired_recorder_is_kept_until_it_reports_its_outcome() {
     assert_eq!(planned(1, 5, &[expired(59), spare(1)]), nothing());
     assert_eq!(planned(1, 5, &[expired(60), spare(1)]), ["-x-0 Expired"]);
     assert_eq!(deletion_event(&expired(60), DeleteReason::Expired).unwrap().reason, "RecordingUnconfirmed");
+    let waiting = Recorder { waits: Some(at(9999)), ..expired(9999) };
+    assert_eq!(planned(1, 5, &[waiting, spare(1)]), nothing(), "the pod has reported that it holds a recording");
     let crashed = Recorder { answer: None, outcome: Some(stored()), ..busy(0) };
     assert_eq!(planned(1, 5, &[crashed, spare(1)]), ["-x-0 Expired"]);
 }
