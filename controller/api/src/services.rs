@@ -35,7 +35,7 @@ pub struct EtherpadSpec {
     pub enabled: bool,
 
     /// Name of an existing PersistentVolumeClaim that stores the pads. The controller never changes or deletes the
-    /// claim. If unset, all pads are lost when Etherpad's pod is replaced.
+    /// claim. If unset, the controller creates the claim `NAME-pads`, unless `env` selects a database server.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub claim_name: Option<ObjectName>,
 

@@ -119,7 +119,8 @@ const GLOBAL_MODULES: Action = Joined("GLOBAL_MODULES", ",");
 const OWN_MODULES: &str =
     "the image lacks a module; add this variable to 'variables', and the module to 'prosody.volumes'";
 const MOUNTED: Action = Advise(&Environment, "unless the image has this path, mount it with 'volumes'");
-const PADS: &str = "pads get random names and are not stored; see 'etherpad.names' and 'etherpad.claimName'";
+const PADS: &str =
+    "pads get random names, and the old ones are not copied; see 'etherpad.names' and 'etherpad.claimName'";
 const PAD_SETTINGS: &str = "not imported; add it to 'etherpad.env' or 'etherpad.volumes'";
 const SELECTORS: &str = "check its label selectors, because the pods' labels change";
 const OLD_RECORDINGS: &str = "new recordings are copied to a claim in the Jitsi's namespace; copy the old ones before \

@@ -2,7 +2,7 @@
 //! [`ALL`]. `CONTRIBUTING.md` describes how to add one.
 
 pub(crate) mod definition;
-mod etherpad;
+pub mod etherpad;
 pub mod jibri;
 pub(crate) mod jicofo;
 pub(crate) mod jigasi;

@@ -1,7 +1,7 @@
-//! The order in which the shared services and the shards that use them are created and removed.
+//! The order in which the shared services and the shards that use them are created and removed, and Etherpad's pads.
 
-use serde_json::json;
-use testkit::Fault;
+use serde_json::{Value, json};
+use testkit::{Fault, MERGE};
 
 use crate::support::{MINUTE, TestController};
 
@@ -80,4 +80,74 @@ async fn etherpad_exists_before_and_after_the_shards_that_use_it() {
     let old_pods = "v1/pods?labelSelector=app.kubernetes.io/component%3Dweb,apps.jit.si/shard%3Djitsi-sample-1";
     assert_eq!(kit.api().get(old_pods).await.ok()["items"], json!([]));
     assert_eq!(kit.interrupted(), Vec::<String>::new());
+}
+
+const CLAIM: &str = "v1/persistentvolumeclaims/jitsi-sample-pads";
+
+async fn etherpad_pod(kit: &TestController) -> Value {
+    kit.api().get(ETHERPAD_OBJECTS[1]).await.ok()["spec"]["template"]["spec"].clone()
+}
+
+async fn uses_claim(kit: &TestController) -> bool {
+    etherpad_pod(kit).await["volumes"][0]["persistentVolumeClaim"]["claimName"] == "jitsi-sample-pads"
+}
+
+#[tokio::test(start_paused = true)]
+async fn pads_are_on_a_claim_that_outlives_etherpad() {
+    let kit = TestController::start().await.with_leader().await;
+    kit.create_jitsi(json!({"etherpad": {"enabled": true, "names": "room"}})).await;
+    kit.wait_ready(1).await;
+    assert!(uses_claim(&kit).await);
+
+    // This cluster has no StorageClass, so a real pod would not start.
+    let pods = kit.api().get("v1/pods?labelSelector=app.kubernetes.io/component%3Detherpad").await.ok();
+    kit.nodes().set_ready(pods["items"][0]["metadata"]["name"].as_str().unwrap(), false);
+    wait_for_status(&kit, "a default StorageClass for the claim jitsi-sample-pads").await;
+
+    kit.patch_sample(json!({"spec": {"etherpad": null}})).await;
+    kit.eventually("Etherpad is removed", async || count_etherpad_objects(&kit).await == 0).await;
+    let metadata = kit.api().get(CLAIM).await.ok()["metadata"].clone();
+    assert!(metadata["ownerReferences"].is_null() && metadata["deletionTimestamp"].is_null(), "{metadata}");
+}
+
+#[tokio::test(start_paused = true)]
+async fn pod_that_holds_pads_is_kept_and_gets_the_claim_when_it_is_replaced() {
+    let kit = TestController::start().await.with_leader().await;
+    let set_title = async |title: &str| {
+        kit.patch_sample(json!({"spec": {"etherpad": {"env": [{"name": "TITLE", "value": title}]}}})).await;
+    };
+    let has_title = async |title: &str| etherpad_pod(&kit).await.to_string().contains(title);
+
+    // With a database, the Deployment has an `emptyDir`. The patch makes it one that was created without a claim.
+    let env = json!([{"name": "DB_TYPE", "value": "postgres"}]);
+    kit.create_jitsi(json!({"etherpad": {"enabled": true, "names": "room", "env": env}})).await;
+    kit.wait_ready(1).await;
+    assert_eq!(kit.api().get(CLAIM).await.code, 404);
+    kit.patch_sample(json!({"spec": {"paused": true}})).await;
+    kit.wait_for_condition("Paused", "True", "").await;
+
+    let pod = etherpad_pod(&kit).await.to_string().replace("postgres", "sqlite");
+    let patch = json!({"spec": {"template": {"spec": serde_json::from_str::<Value>(&pod).unwrap()}}});
+    kit.api().patch(ETHERPAD_OBJECTS[1], MERGE, &patch).await.ok();
+    set_title("first-title").await;
+    kit.patch_sample(json!({"spec": {"paused": null}})).await;
+    kit.eventually("the change is applied", async || has_title("first-title").await).await;
+    assert!(!uses_claim(&kit).await, "the claim has no StorageClass");
+    kit.wait_ready(1).await;
+
+    kit.api().patch(CLAIM, MERGE, &json!({"spec": {"storageClassName": "any"}})).await.ok();
+    tokio::time::sleep(2 * MINUTE).await;
+    assert!(!uses_claim(&kit).await, "the claim alone replaces no pod");
+
+    kit.set_conferences("jitsi-sample-0", 1);
+    tokio::time::sleep(MINUTE).await;
+    set_title("second-title").await;
+    wait_for_status(&kit, "replacing Etherpad's pod loses its pads").await;
+    tokio::time::sleep(MINUTE).await;
+    assert!(has_title("first-title").await);
+
+    // Without the pod, nothing is left to lose.
+    kit.api().patch(ETHERPAD_OBJECTS[1], MERGE, &json!({"spec": {"replicas": 0}})).await.ok();
+    kit.eventually("the next pod has the claim", async || uses_claim(&kit).await).await;
+    assert!(has_title("second-title").await);
 }

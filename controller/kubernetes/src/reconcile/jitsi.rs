@@ -3,6 +3,7 @@
 mod act;
 mod login;
 mod outside;
+mod pads;
 mod planning;
 mod proxies;
 mod reconciler;
@@ -143,7 +144,8 @@ impl JitsiReconciler<'_> {
         let creations = Creations { new_shards, regions };
 
         self.defer_shards_with_turn(&mut plan, &view);
-        let objects = self.shared_objects();
+        let mut objects = self.shared_objects();
+        let pads = refusals.keep(self.keep_pads(&mut objects).await)?.flatten();
 
         // If the autoscaler has just changed the desired number of shards, the plan is not executed yet. The number
         // must first be stored in the status, or the next leader would revert the change. The status write triggers
@@ -161,7 +163,7 @@ impl JitsiReconciler<'_> {
         let further_proxy = if proxy.is_none() { self.proxy_without_room().await? } else { None };
         // Conferences work without these and the shared services, so the Jitsi is ready without them.
         let optional: Vec<_> =
-            further_proxy.into_iter().chain(turn).chain(self.missing_services(&deferred).await?).collect();
+            further_proxy.into_iter().chain(turn).chain(pads).chain(self.missing_services(&deferred).await?).collect();
         let optional = (!optional.is_empty()).then(|| optional.join(", "));
 
         let rollout = self.follow_rollout(&objects, &observed, refusals.first(), optional.as_deref()).await?;

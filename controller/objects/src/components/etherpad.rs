@@ -1,6 +1,7 @@
 //! Etherpad, the editor for shared documents (pads).
 
 mod objects;
+pub mod pads;
 
 use controller_api::{JitsiSpec, PadNames, ShardTemplate};
 

@@ -76,6 +76,7 @@ async fn rbac_roles_grant_exactly_what_controller_uses() {
         "ingress": {"enabled": true},
         "gateway": {"enabled": true, "parentRefs": [{"name": "front"}]},
         "metrics": true,
+        "etherpad": {"enabled": true},
         // Two shards will share each node.
         "jvb": {"strategy": {"type": "daemonset"}, "exposure": "podIP"},
         "turn": {"host": "turn.example.org", "secret": {"name": "hidden", "key": "turn"}},

@@ -26,6 +26,10 @@ rules:
   - apiGroups: [""]
     resources: [serviceaccounts]
     verbs: [list, watch, create, patch, delete]
+  # The claim for Etherpad's pads, which the controller never changes or deletes.
+  - apiGroups: [""]
+    resources: [persistentvolumeclaims]
+    verbs: [get, create]
   - apiGroups: [apps]
     resources: [deployments, statefulsets]
     verbs: [get, list, watch, create, patch, delete]

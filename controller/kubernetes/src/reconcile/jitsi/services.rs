@@ -6,7 +6,7 @@
 
 use controller_api::JITSI_LABEL;
 use controller_objects::{
-    build::Object,
+    build::{self, Component, Object},
     components::services::{self, SharedService},
 };
 use controller_plan::shards::Shard;
@@ -71,10 +71,16 @@ impl JitsiReconciler<'_> {
         services::ALL.into_iter().filter(|service| !service.is_desired(&self.model) && exists(service)).collect()
     }
 
-    /// Returns the objects of disabled services that still have clients and so must not be pruned yet. The objects are
-    /// placeholders that have only a kind and a name.
+    /// Returns the objects that must not be pruned: those of disabled services that still have clients, and Etherpad's
+    /// Deployment, whose change may be deferred. The objects are placeholders that have only a kind and a name.
     pub(super) async fn services_in_use(&self) -> Result<Vec<Object>, apply::Error> {
         let mut in_use = Vec::<Object>::new();
+        if self.model.services.etherpad.is_some() {
+            let name = Some(build::name(&self.model.name, Component::Etherpad));
+            in_use
+                .push(Deployment { metadata: ObjectMeta { name, ..Default::default() }, ..Default::default() }.into());
+        }
+
         for service in self.obsolete_services() {
             if self.has_clients(service).await? {
                 let metadata = ObjectMeta { name: Some(service.name(&self.model.name)), ..ObjectMeta::default() };

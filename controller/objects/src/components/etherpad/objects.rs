@@ -10,10 +10,11 @@ use crate::{
     },
 };
 
-const DATA_DIRECTORY: &str = "/data";
+pub(super) const DATA_DIRECTORY: &str = "/data";
+pub(super) const VOLUME: &str = "pads";
 
 pub(super) fn parts(model: &EtherpadModel) -> Parts {
-    let (mut volume, mounts) = pod::empty_dir("pads", DATA_DIRECTORY, None, false);
+    let (mut volume, mounts) = pod::empty_dir(VOLUME, DATA_DIRECTORY, None, false);
     if let Some(claim) = &model.claim {
         volume.empty_dir = None;
         volume.persistent_volume_claim =

@@ -117,3 +117,26 @@ fn etherpad_has_random_names_no_administrator_and_its_database_on_the_claim() {
     assert_eq!(variables(&etherpad)["DB_TYPE"], "postgres");
     assert_eq!(template(&etherpad)["spec"]["volumes"], json!([{"name": "pads", "emptyDir": {}}]));
 }
+
+#[test]
+fn pads_need_a_claim_unless_the_spec_gives_them_a_place() {
+    let own_volume = json!({
+        "volumes": [{"name": "own", "nfs": {"server": "a", "path": "/"}}],
+        "volumeMounts": [{"name": "own", "mountPath": "/data"}],
+    });
+
+    for (mut etherpad, needs_claim) in [
+        (json!({}), true),
+        (json!({"env": [{"name": "DB_TYPE", "value": "dirty"}]}), true),
+        (json!({"env": [{"name": "DB_TYPE", "value": "postgres"}]}), false),
+        (json!({"env": [{"name": "DB_FILENAME", "value": "/own/pads"}]}), false),
+        (json!({"claimName": "pads"}), false),
+        (own_volume, false),
+    ] {
+        etherpad["enabled"] = json!(true);
+        let built = deployment(&with(&json!({"etherpad": etherpad})), "meet-etherpad");
+        let pod = built.pod_template().unwrap().spec.as_ref().unwrap();
+
+        assert_eq!(crate::components::etherpad::pads::are_in_pod(pod), needs_claim, "{etherpad}");
+    }
+}
