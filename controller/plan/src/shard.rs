@@ -308,7 +308,7 @@ pub struct Change<'a> {
     pub running: Option<&'a str>,
     /// The desired revision.
     pub wanted: &'a str,
-    /// Value of `disableGracefulUpgrade`.
+    /// Whether the change may interrupt conferences, by `disableGracefulUpgrade` or by the decision of the Jitsi.
     pub at_once: bool,
     /// Whether a Jitsi owns the shard and will replace it with a new one.
     pub owned: bool,

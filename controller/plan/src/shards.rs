@@ -14,7 +14,7 @@
 //! 5. **Succession.** A new shard starts with the size of a shard that it replaces. While an upgrade is stuck, a missing
 //!    shard is [copied](successor) from an earlier one.
 //! 6. **Room.** If a new shard does not fit, an empty shard [makes room](room) while another serves. The new
-//!    shard itself makes room for a proxy.
+//!    shard itself makes room for a proxy. A changed [login] does not wait for room: one shard restarts with it.
 //! 7. **Removal.** All other shards drain and are then deleted, the emptiest first. With autoscaling, surplus shards go
 //!    on [standby].
 //!
@@ -23,6 +23,7 @@
 
 mod action;
 pub(super) mod input;
+mod login;
 mod observed;
 mod room;
 mod select;
@@ -94,6 +95,7 @@ pub fn plan_with_proxy_wait(
     let new_shards = create(&mut plan, wanted, shards, &selection, reserved);
     announce_replacement(&mut plan, wanted, shards, &selection);
     remove(&mut plan, wanted, &selection.surplus);
+    login::restart(&mut plan, &selection);
     room::remove(&mut plan, &selection);
     standby::release(&mut plan, wanted, shards.iter().filter(|shard| !selection.keeps(shard)));
     delete(&mut plan, shards, &selection);

@@ -17,7 +17,7 @@ use self::{
 use super::plan_shards;
 
 /// The initial number of shards, the number of spares, and the disturbances with their maximum number.
-const SEARCHES: [(u8, Option<u8>, Disturbances, u8); 10] = [
+const SEARCHES: [(u8, Option<u8>, Disturbances, u8); 13] = [
     (1, None, Disturbances::Operations, 3),
     (2, None, Disturbances::Operations, 3),
     (3, None, Disturbances::Operations, 2),
@@ -28,6 +28,9 @@ const SEARCHES: [(u8, Option<u8>, Disturbances, u8); 10] = [
     (3, None, Disturbances::Upgrades, 1),
     (1, None, Disturbances::All, 2),
     (1, Some(1), Disturbances::Upgrades, 2),
+    (1, None, Disturbances::FullCluster, 3),
+    (2, None, Disturbances::FullCluster, 3),
+    (3, None, Disturbances::FullCluster, 2),
 ];
 
 #[derive(Default)]

@@ -15,7 +15,7 @@ impl Observed {
         self.awaits_room() && self.lacks_capacity_for >= Some(SETTLING_TIME)
     }
 
-    fn is_empty(&self) -> bool {
+    pub(super) fn is_empty(&self) -> bool {
         self.load.is_some_and(|load| load.conferences == 0)
     }
 }

@@ -18,6 +18,8 @@ pub(super) struct Selection<'a> {
     pub(super) surplus: Vec<&'a Observed>,
     /// A shard that is removed so that a new one, a proxy or a bridge fits.
     pub(super) gives_way: Option<&'a Observed>,
+    /// An interim shard that gets a changed login in place.
+    pub(super) restarted: Option<&'a Observed>,
     /// Number of shards to create from the current template.
     pub(super) to_create: usize,
     /// The outdated shard to copy while an upgrade is stuck, once for each copy.
@@ -47,7 +49,12 @@ impl<'a> Selection<'a> {
             selection.fallback = ranked.into_iter().find(|shard| shard.health.works() && !shard.has_outdated_login);
         }
 
-        if selection.must_yield(proxy_wait) {
+        selection.restarted = selection.to_restart(shards);
+        if selection.restarted.is_some() {
+            return selection;
+        }
+
+        if selection.must_yield(proxy_wait) || selection.is_restart_displaced() {
             selection.make_room_for_meetings();
             return selection;
         }

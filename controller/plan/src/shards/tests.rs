@@ -331,3 +331,44 @@ fn empty_shard_that_the_proxies_refuse_makes_room_for_its_replacement() {
     let (plan, _) = plan_with_proxy_wait(wanted, &shards, &Default::default(), None);
     assert!(plan.actions.contains(&Action::Drain("x-0".to_owned())), "{:?}", plan.actions);
 }
+
+#[test]
+fn emptiest_shard_restarts_with_a_changed_login_that_does_not_fit() {
+    let cases = [
+        ("0,old,40 1,old,9 2,starts", Some(15), r#"[Update("x-1")]"#),
+        ("0,old,40 1,old,9,cordoned 2,starts", Some(15), r#"[Update("x-0")]"#),
+        ("0,old,40 1,old,9 2,starts", Some(14), "[]"),
+        ("0,old,40 1,old,9 2,starts", None, "[]"),
+        // The new spec has broken the restarted shard.
+        ("0,old,40 1,broken 2,starts", Some(999), "[]"),
+    ];
+
+    for (text, seconds, expected) in cases {
+        let observe = |shard: Shard| Observed {
+            lacks_capacity_for: seconds.filter(|_| !shard.announced).map(Duration::from_secs),
+            has_changed_login: !shard.current,
+            ..Observed::from(shard)
+        };
+        let shards: Vec<_> = text.split_whitespace().map(shard).map(observe).collect();
+
+        let (plan, _) =
+            plan_with_proxy_wait(Wanted { shards: 2, ..Wanted::default() }, &shards, &BTreeSet::new(), None);
+        assert_eq!(format!("{:?}", plan.actions), expected, "{text} after {seconds:?} s");
+    }
+}
+
+#[test]
+fn new_shard_gives_back_the_capacity_of_a_shard_that_restarts_with_a_changed_login() {
+    for (text, expected) in [("0,old 1,broken 2,starts", r#"[Delete("x-2")]"#), ("0,old 1,broken", "[]")] {
+        let observe = |shard: Shard| Observed {
+            lacks_capacity_for: shard.current.then_some(Duration::ZERO),
+            has_changed_login: !shard.current,
+            ..Observed::from(shard)
+        };
+        let shards: Vec<_> = text.split_whitespace().map(shard).map(observe).collect();
+
+        let (plan, _) =
+            plan_with_proxy_wait(Wanted { shards: 2, ..Wanted::default() }, &shards, &BTreeSet::new(), None);
+        assert_eq!(format!("{:?}", plan.actions), expected, "{text}");
+    }
+}

@@ -213,3 +213,34 @@ async fn spare_of_another_shard_gives_way_to_a_bridge_within_a_quota() {
     wait_for_size(&kit, NEW, GroupKind::Jibri, 0).await;
     assert!(!kit.has_failed_reconcile(), "a full quota is no error");
 }
+
+#[tokio::test(start_paused = true)]
+async fn new_login_does_not_wait_for_capacity() {
+    for (shards, memory) in [(1, "4Gi"), (2, "8Gi")] {
+        let kit = start_with_nodes(&[memory]).await;
+        kit.api().post("v1/secrets", &json!({"metadata": {"name": "jwt"}, "stringData": {"key": "new"}})).await.ok();
+        kit.create_jitsi(json!({"shards": shards, "jvb": {"exposure": "podIP"}})).await;
+        kit.wait_ready(shards).await;
+        kit.set_conferences(OLD, 1);
+        if shards == 2 {
+            kit.set_conferences(NEW, 3);
+        }
+        tokio::time::sleep(MINUTE).await;
+
+        let jwt = json!({"appId": "meet", "secret": {"name": "jwt", "key": "key"}});
+        kit.patch_sample(json!({"spec": {"jwt": jwt}})).await;
+        kit.eventually("the emptiest shard has the login", async || {
+            let prosody = kit.pods().get_opt(&format!("{OLD}-prosody-0")).await.unwrap();
+            json!(prosody).to_string().contains("JWT_APP_SECRET")
+        })
+        .await;
+        kit.wait_for_phase(OLD, Phase::Ready).await;
+
+        if shards == 2 {
+            kit.wait_for_phase(NEW, Phase::Draining).await;
+            assert!(kit.shards().get(NEW).await.unwrap().spec.template.jwt.is_none(), "its meetings continue");
+            kit.set_conferences(NEW, 0);
+        }
+        kit.wait_ready(shards).await;
+    }
+}

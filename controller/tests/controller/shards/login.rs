@@ -87,7 +87,7 @@ async fn all_shards_with_an_old_key_drain_once_the_new_key_serves() {
     }
     assert_eq!(at_start(&kit, 0, "JWT_APP_SECRET").await, "first");
 
-    // The condition advises this. The deadline is then far in the past, and the rooms must still be moved.
+    // With this setting, the deadline is far in the past, and the rooms must still be moved.
     tokio::time::sleep(5 * crate::support::MINUTE).await;
     kit.conferences.set_evacuation_response(Ok(true));
     kit.patch_sample(json!({"spec": {"drainDeadline": "1s"}})).await;

@@ -73,20 +73,9 @@ impl JitsiReconciler<'_> {
         let names = outdated.iter().map(|shard| shard.name.as_str()).collect::<Vec<_>>().join(", ");
 
         let (reason, advice) = if shards.iter().any(takes_rooms_with_old_login) {
-            (
-                "NewRooms",
-                "New rooms get it too, until a shard with the new login serves. To end that now, set \
-                 spec.disableGracefulUpgrade to true. That interrupts all conferences and applies the whole spec to \
-                 the working shards, so first undo any other change that keeps a shard from starting.",
-            )
-        } else if total == Some(0) {
-            ("RunningConferences", "New rooms get the new login.")
+            ("NewRooms", "New rooms get it too, until a shard with the new login serves.")
         } else {
-            (
-                "RunningConferences",
-                "New rooms get the new login. To move any running conferences to it now, set spec.drainDeadline to 1s \
-                 until this condition is gone.",
-            )
+            ("RunningConferences", "New rooms get the new login.")
         };
 
         let text = format!("The earlier login is still in use on {names}, with {conferences}. {advice}");

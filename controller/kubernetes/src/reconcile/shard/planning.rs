@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use controller_api::{Phase, ShardState};
+use controller_api::{Phase, SIGNALLING_REVISION, ShardState};
 use controller_objects::build::{Component, name, signalling_revision, spec_revision};
 use controller_plan::{
     cordon::{node_deadline, time_to_drain},
@@ -142,6 +142,17 @@ impl ShardReconciler<'_> {
         time_to_drain(of_node, announced, started).min(model.drain_deadline)
     }
 
+    /// Returns whether the shard's Jitsi has given it a spec that restarts Prosody or Jicofo. Only the Jitsi writes the
+    /// revision into the label, so neither a manual edit nor an update of the controller counts.
+    pub(super) fn is_restart_requested(&self) -> bool {
+        let (Some(model), Some(running)) = (&self.model, &self.status.signalling_revision) else { return false };
+        let Some(requested) = self.shard.labels().get(SIGNALLING_REVISION) else { return false };
+
+        !self.is_paused()
+            && spec_revision(running) != spec_revision(requested)
+            && *requested == signalling_revision(model)
+    }
+
     fn signalling(&self, announced: bool) -> Signalling {
         let Some(model) = &self.model else { return Signalling::Apply };
         let wanted = signalling_revision(model);
@@ -161,7 +172,7 @@ impl ShardReconciler<'_> {
         shard::signalling(&Change {
             running: if is_stopped { None } else { running.as_deref() },
             wanted: &wanted,
-            at_once: !model.graceful_upgrade && !has_same_spec,
+            at_once: (!model.graceful_upgrade && !has_same_spec) || self.is_restart_requested(),
             owned,
             announced,
             conferences: self.observation.reports.as_ref().map(|reports| &reports.conferences),

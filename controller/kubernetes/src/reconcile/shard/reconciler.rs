@@ -19,7 +19,7 @@ use crate::{
     apply::{self, LiveObjects},
     observe::{self, OwnerState, rollout::is_rolled_out},
     reconcile::{Context, Error, in_force::InForce},
-    status::{Rejection, kinds, true_since},
+    status::{Rejection, false_since, kinds, true_since},
 };
 
 /// State of one reconcile of a shard.
@@ -106,6 +106,13 @@ impl<'a> ShardReconciler<'a> {
             published_state,
             observation,
         };
+
+        // For the same reason, a shard that restarts in place is unavailable until its new Prosody is ready.
+        let was_available = false_since(&reconciler.status.conditions, kinds::SIGNALLING).is_none();
+        let is_available =
+            !reconciler.is_restart_requested() && (was_available || has_new_prosody(&reconciler.live, &name));
+        reconciler.observation.health.prosody &= is_available;
+
         reconciler.login_values = reconciler.read_login_values().await?;
         Ok(reconciler)
     }
@@ -159,7 +166,11 @@ fn own_published_state(shard: &JitsiShard, live: &LiveObjects) -> Option<ShardSt
 /// Returns whether Prosody and Jicofo have the desired settings, and Prosody has restarted with them.
 fn runs_spec(live: &LiveObjects, model: &ShardModel) -> bool {
     let is_applied = observe::signalling_revision(live, &model.name, None) == Some(build::signalling_revision(model));
-    let prosody = live.get("StatefulSet", &build::name(&model.name, Component::Prosody));
+    is_applied && has_new_prosody(live, &model.name)
+}
 
-    is_applied && prosody.is_some_and(|prosody| is_rolled_out("StatefulSet", prosody))
+/// Returns whether Prosody's pod is ready, and has the template of its StatefulSet.
+fn has_new_prosody(live: &LiveObjects, shard: &str) -> bool {
+    let prosody = live.get("StatefulSet", &build::name(shard, Component::Prosody));
+    prosody.is_some_and(|prosody| is_rolled_out("StatefulSet", prosody))
 }

@@ -70,7 +70,7 @@ fn render_status(shard: Shard, status: Status) -> Value {
     let (failure, since) = match status.pods {
         Pods::Lost if !shard.announced => (NODE_UNREACHABLE, RECENTLY),
         Pods::Lost | Pods::Starting => ("", LONG_AGO),
-        Pods::Up | Pods::Failing => ("", RECENTLY),
+        Pods::Up | Pods::Failing | Pods::Restarting => ("", RECENTLY),
     };
     let cordon = if status.node == Node::Interrupted { NODE_INTERRUPTED } else { "" };
     let condition = |kind, holds, reason, since| {
@@ -88,6 +88,7 @@ fn render_status(shard: Shard, status: Status) -> Value {
             condition(types::AVAILABLE, phase == Phase::Ready, "", RECENTLY),
             condition(types::SIGNALLING, is_up, failure, since),
             condition(types::BRIDGES, true, "", LONG_AGO),
+            condition(types::LACKS_CAPACITY, shard.lacks_capacity, "", LONG_AGO),
             condition(types::CORDONED, status.node != Node::Ready, cordon, RECENTLY),
         ],
     })

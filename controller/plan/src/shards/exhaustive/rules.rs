@@ -11,6 +11,13 @@ pub(super) fn check(world: World, actions: &[Step], is_final: bool) -> Vec<Rule>
     let mut rules: Vec<_> = actions.iter().flat_map(|action| of_action(world, *action, after)).collect();
     rules.extend(of_sizes(world, actions));
 
+    // The remaining rules need capacity for further shards.
+    if world.is_full {
+        let uses_old_login = world.count(|shard| shard.is_active() && has_old_login(world, shard)) > 0;
+        rules.push(("a new login waits for no capacity", !is_final || (!uses_old_login && world.serving() > 0)));
+        return rules;
+    }
+
     let is_controller_idle = actions.is_empty() && world.count(|shard| !shard.has_current_status()) == 0;
     if is_controller_idle {
         rules.extend(of_idle_state(world));
@@ -46,8 +53,14 @@ fn of_action(world: World, action: Step, after: World) -> Vec<Rule> {
             vec![("enough shards serve when another one leaves", may_leave(world, world.shard(ordinal), after))]
         }
         Step::Undrain(ordinal) => vec![("no withdrawn login returns", !is_withdrawn(world, world.shard(ordinal)))],
-        Step::Delete(ordinal) => vec![("only drained shards are deleted", world.shard(ordinal).drained)],
-        Step::Update(ordinal) => vec![("no Prosody in service restarts", !world.shard(ordinal).announced)],
+        Step::Delete(ordinal) => {
+            let shard = world.shard(ordinal);
+            vec![("only drained shards, and those that do not fit, are deleted", shard.drained || shard.lacks_capacity)]
+        }
+        Step::Update(ordinal) => vec![(
+            "a Prosody in service restarts only for a login that does not fit",
+            may_update(world, world.shard(ordinal)),
+        )],
         Step::Create { copy_of, .. } => vec![
             ("the surge is bounded", after.count(Shard::is_active) <= limit(world)),
             (
@@ -57,6 +70,13 @@ fn of_action(world: World, action: Step, after: World) -> Vec<Rule> {
         ],
         _ => Vec::new(),
     }
+}
+
+fn may_update(world: World, shard: Shard) -> bool {
+    let with_new_login = world.count(|other| other.is_active() && other.announced && !has_old_login(world, other));
+    let is_stuck = world.count(|other| other.lacks_capacity) > 0 && with_new_login == 0;
+
+    !shard.announced || (has_old_login(world, shard) && is_stuck)
 }
 
 fn may_leave(world: World, shard: Shard, after: World) -> bool {

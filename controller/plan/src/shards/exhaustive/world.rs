@@ -16,6 +16,8 @@ pub(super) enum Disturbances {
     Operations,
     /// Every kind of upgrade, failing pods and silent proxies, with a first shard that has added bridges.
     Upgrades,
+    /// Upgrades and changes of the login, in a cluster that holds only the desired number of shards.
+    FullCluster,
     All,
 }
 
@@ -48,6 +50,8 @@ pub(super) enum Pods {
     Starting,
     Up,
     Failing,
+    /// Restarting after an update in place.
+    Restarting,
     Lost,
 }
 
@@ -83,6 +87,7 @@ pub(super) struct Shard {
     pub(super) deleting: bool,
     pub(super) announced: bool,
     pub(super) drained: bool,
+    pub(super) lacks_capacity: bool,
     pub(super) status: Option<Status>,
 }
 
@@ -170,16 +175,21 @@ pub(super) struct World {
     pub(super) template: Template,
     /// Whether the controller gets no response from any proxy.
     pub(super) are_proxies_silent: bool,
+    /// Whether the cluster holds only the desired number of shards.
+    pub(super) is_full: bool,
     shards: [Option<Shard>; MAX_SHARDS],
 }
 
 impl World {
     pub(super) fn settled(desired: u8, spares: Option<u8>, disturbances: Disturbances) -> Self {
         let added_bridges = if disturbances == Disturbances::Operations { 0 } else { 4 };
-        let world =
-            (0..desired + spares.unwrap_or(0)).fold(Self { desired, spares, ..Self::default() }, |world, ordinal| {
+        let is_full = disturbances == Disturbances::FullCluster;
+        let world = (0..desired + spares.unwrap_or(0)).fold(
+            Self { desired, spares, is_full, ..Self::default() },
+            |world, ordinal| {
                 world.with(ordinal, |new| Shard { pods: Pods::Up, standby: ordinal >= desired, ..new }.reconciled())
-            });
+            },
+        );
         world.with(0, |first| Shard { added_bridges, ..first })
     }
 
@@ -203,6 +213,10 @@ impl World {
         self.count(|shard| shard.is_active() && shard.pods == Pods::Up && shard.template.works())
     }
 
+    fn has_capacity(&self) -> bool {
+        !self.is_full || self.count(|shard| !shard.lacks_capacity) < self.desired.into()
+    }
+
     /// Returns the ordinary steps. A leader can stop or be refused at any write, so each action is a step of its own.
     pub(super) fn steps(self, actions: &[Step]) -> Vec<Step> {
         let mut steps = actions.to_vec();
@@ -216,7 +230,10 @@ impl World {
             }
 
             match shard.pods {
-                Pods::Starting if shard.template != Template::Broken => steps.push(Step::Start(ordinal)),
+                Pods::Starting if shard.lacks_capacity && !self.has_capacity() => {}
+                Pods::Starting | Pods::Restarting if shard.template != Template::Broken => {
+                    steps.push(Step::Start(ordinal))
+                }
                 Pods::Failing => steps.extend([Pods::Up, Pods::Lost].map(|pods| Step::SetPods(ordinal, pods))),
                 _ => {}
             }
@@ -225,6 +242,10 @@ impl World {
     }
 
     pub(super) fn disturbances(self, kind: Disturbances) -> Vec<Step> {
+        if kind == Disturbances::FullCluster {
+            return [Template::First, Template::Second, Template::NewLogin].map(Step::SetTemplate).into();
+        }
+
         let mut steps = Vec::from([Template::First, Template::Second, Template::Broken].map(Step::SetTemplate));
         if kind != Disturbances::Upgrades {
             steps.extend((1..=MAX_DESIRED).map(Step::Scale));
@@ -262,11 +283,15 @@ impl World {
             Step::Create { ordinal, copy_of, added_bridges } => {
                 let template = copy_of.map_or(template, |original| self.shard(original).template);
                 self.with(ordinal, |new| {
-                    Shard { template, is_copy: copy_of.is_some(), added_bridges, ..new }.reconciled()
+                    Shard { template, is_copy: copy_of.is_some(), added_bridges, lacks_capacity: self.is_full, ..new }
+                        .reconciled()
                 })
             }
             Step::Update(n) if self.shard(n).pods == Pods::Lost => {
                 self.with(n, |old| Shard { template, ..old }.edited())
+            }
+            Step::Update(n) if self.shard(n).announced => {
+                self.with(n, |old| Shard { template, pods: Pods::Restarting, ..old }.edited())
             }
             Step::Update(n) => self.with(n, |old| Shard { template, pods: Pods::Starting, ..old }.edited()),
             Step::Drain(n) => self.with(n, |old| Shard { drain: true, standby: false, ..old }.edited()),
@@ -278,7 +303,7 @@ impl World {
             Step::FinishDrain(n) if !self.shard(n).deleting => self.with(n, |old| Shard { drained: true, ..old }),
             Step::Delete(n) | Step::DeleteByHand(n) | Step::FinishDrain(n) => self.without(n),
             Step::Reconcile(n) => self.with(n, Shard::reconciled),
-            Step::Start(n) => self.with(n, |old| Shard { pods: Pods::Up, ..old }.reconciled()),
+            Step::Start(n) => self.with(n, |old| Shard { pods: Pods::Up, lacks_capacity: false, ..old }.reconciled()),
             Step::SetPods(n, pods) => self.with(n, |old| Shard { pods, ..old }),
             Step::SetNode(n, node) => self.with(n, |old| Shard { node, ..old }),
             Step::EditInPlace(n) => self.with(n, Shard::edited),
