@@ -14,8 +14,7 @@ use super::{BridgeServiceSpec, schema};
 pub struct OutsideSpec {
     /// Networks of the machines, in CIDR notation. The load balancer and Prosody's NetworkPolicy admit these networks.
     /// If the Service's external traffic policy is `Cluster`, also list the addresses from which the cluster's nodes
-    /// forward connections. The Service's node ports then admit any source, so close them with a firewall or set
-    /// `service.allocateLoadBalancerNodePorts` to false. This field is required.
+    /// forward connections. This field is required.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 100), inner(length(max = 64)))]
     #[x_kube(validation = Rule::new("self.all(one, one.matches('^([0-9.]{7,15}|[0-9a-fA-F]*:[0-9a-fA-F:.]+)(/[0-9]{1,3})?$'))").message(
@@ -54,8 +53,9 @@ pub struct OutsideServiceSpec {
     #[x_kube(validation = Rule::new("self in ['Local', 'Cluster']").message("write 'Local' or 'Cluster'"))]
     pub external_traffic_policy: Option<String>,
 
-    /// Whether a `LoadBalancer` Service also gets node ports, which `from` does not protect. Set this field to false
-    /// before the Service is created, unless your load balancer forwards traffic to node ports. Defaults to true.
+    /// Whether a `LoadBalancer` Service also gets node ports, which `from` does not protect. Set this field to true
+    /// only if your load balancer forwards traffic to node ports, and admit only the load balancer to them in your
+    /// firewall. If unset, a new Service gets none, and an existing one keeps its setting.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub allocate_load_balancer_node_ports: Option<bool>,
 

@@ -55,3 +55,28 @@ async fn shard_with_only_outside_bridges_becomes_ready_and_keeps_its_port_until_
     kit.set_conferences("jitsi-sample-1", 0);
     kit.eventually("the Service is deleted", async || ports().await == 0).await;
 }
+
+#[tokio::test(start_paused = true)]
+async fn only_a_service_that_has_had_node_ports_gets_them() {
+    let kit = TestController::start().await.with_leader().await;
+    let node_ports = async |expected: usize| {
+        kit.eventually(&format!("the Service has {expected} ports"), async || {
+            let ports = kit.namespaced::<Service>().get_opt("jitsi-sample-xmpp").await.unwrap()?.spec?.ports?;
+            (ports.len() == expected).then(|| ports.iter().filter(|port| port.node_port.is_some()).count())
+        })
+        .await
+    };
+    let set = async |ports: i32, allocate: Option<bool>| {
+        let outside = json!({"ports": ports, "service": {"allocateLoadBalancerNodePorts": allocate}});
+        kit.patch_sample(json!({"spec": {"outside": outside}})).await;
+    };
+
+    kit.create_password_secret("passwords", "secret").await;
+    kit.create_jitsi(json!({"existingSecret": "passwords", "outside": {"from": ["10.20.0.0/16"]}})).await;
+    assert_eq!(node_ports(2).await, 0);
+
+    set(3, Some(true)).await;
+    assert_eq!(node_ports(3).await, 3);
+    set(4, None).await;
+    assert_eq!(node_ports(4).await, 4);
+}

@@ -21,8 +21,8 @@ impl JitsiReconciler<'_> {
         self.shards_in_namespace.iter().filter(|shard| self.owns(shard) && shard.spec.template.outside.is_some())
     }
 
-    /// Raises the desired number of ports so that no open port of an existing shard is closed, and adds a warning for
-    /// each shard that has no port.
+    /// Raises the desired number of ports so that no open port of an existing shard is closed, keeps the node ports,
+    /// and adds a warning for each shard that has no port.
     pub(super) fn fit_outside_ports(&mut self) {
         let Some(desired) = self.model.sample.outside.as_ref().map(|outside| outside.ports) else { return };
         let open = self.outside_service().and_then(|service| service.spec?.ports).map_or(0, |ports| ports.len());
@@ -41,7 +41,9 @@ impl JitsiReconciler<'_> {
         let warnings: Vec<_> = self.shards_with_outside().filter_map(warning).collect();
         self.model.warnings.extend(warnings);
 
+        let existing = self.outside_service();
         if let Some(outside) = &mut self.model.sample.outside {
+            outside.keep_node_ports(existing);
             outside.ports = ports;
         }
     }

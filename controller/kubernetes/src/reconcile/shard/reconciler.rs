@@ -49,7 +49,7 @@ impl<'a> ShardReconciler<'a> {
         found: InForce<JitsiShard>,
         owner: OwnerState,
     ) -> Result<Self, Error> {
-        let InForce { resource: shard, model, rejection, revision } = found;
+        let InForce { resource: shard, mut model, rejection, revision } = found;
         let name = shard.name_any();
         let namespace = shard.namespace().unwrap_or_default();
 
@@ -70,6 +70,9 @@ impl<'a> ShardReconciler<'a> {
         live.look_for(&context.client, &namespace, &essential_objects).await?;
         let passwords = model.as_ref().and_then(|model| live.typed("Secret", &model.secret));
         live.retain_own(&Owner::of(&*shard));
+        if let Some(outside) = model.as_mut().and_then(|model| model.outside.as_mut()) {
+            outside.keep_node_ports(live.typed("Service", &build::name(&name, Component::Outside)));
+        }
         context.fleet.refusals.find_refused_pods(&context.client, &mut live, context.now()).await;
 
         let status = shard.status.clone().unwrap_or_default();

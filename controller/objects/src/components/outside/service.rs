@@ -33,6 +33,7 @@ pub(super) fn of_shard(model: &ShardModel) -> Option<Object> {
 
 fn service(outside: &OutsideModel, metadata: ObjectMeta, pods: Labels) -> Object {
     let annotations = Some(outside.balancer.annotations.clone()).filter(|all| !all.is_empty());
+    let is_balancer = outside.service_type == "LoadBalancer";
     let ports = (0..outside.ports).zip(XMPP_PORT..).map(|(ordinal, number)| service_port(&port::name(ordinal), number));
 
     Service {
@@ -40,9 +41,9 @@ fn service(outside: &OutsideModel, metadata: ObjectMeta, pods: Labels) -> Object
         spec: Some(ServiceSpec {
             type_: Some(outside.service_type.clone()),
             load_balancer_class: outside.balancer.load_balancer_class.clone(),
-            load_balancer_source_ranges: (outside.service_type == "LoadBalancer").then(|| outside.from.clone()),
+            load_balancer_source_ranges: is_balancer.then(|| outside.from.clone()),
             external_traffic_policy: outside.external_traffic_policy.clone(),
-            allocate_load_balancer_node_ports: outside.allocate_node_ports,
+            allocate_load_balancer_node_ports: is_balancer.then_some(outside.allocate_node_ports.unwrap_or(false)),
             selector: Some(pods),
             ip_family_policy: Some("PreferDualStack".to_owned()),
             ports: Some(ports.collect()),

@@ -17,8 +17,7 @@ fn shard(parent: &JitsiModel, name: &str) -> ShardModel {
 
 #[test]
 fn each_port_leads_to_the_prosody_of_one_shard() {
-    let parent =
-        jitsi(&json!({"from": ["10.20.3.4/16", "fd00::7"], "service": {"allocateLoadBalancerNodePorts": false}}));
+    let parent = jitsi(&json!({"from": ["10.20.3.4/16", "fd00::7"]}));
     let service = find(build_jitsi(&parent).all(), "Service", "meet-xmpp")["spec"].clone();
     let expected = json!({
         "type": "LoadBalancer", "externalTrafficPolicy": "Cluster", "allocateLoadBalancerNodePorts": false,
