@@ -53,10 +53,18 @@ async fn bridge_is_replaced_without_interrupting_calls() {
     fixture.assert_settled_cleanly(&[]).await;
 }
 
-/// After the drain deadline, a bridge is deleted despite its participants, and an event reports their number.
+#[tokio::test(start_paused = true)]
+async fn participants_are_moved_at_the_drain_deadline() {
+    let fixture = start_with_surplus_bridge(json!({"gracefulShutdownTimeout": "2m"})).await;
+    fixture.wait_deleted("alone-jvb-1").await;
+    assert_eq!(fixture.instances.get("alone-jvb-0").unwrap().participants, 13);
+    fixture.assert_settled_cleanly(&[]).await;
+}
+
+/// With `never`, a bridge is deleted at the deadline despite its participants, and an event reports their number.
 #[tokio::test(start_paused = true)]
 async fn drain_deadline_disconnects_participants_and_emits_event() {
-    let fixture = start_with_surplus_bridge(json!({"gracefulShutdownTimeout": "2m"})).await;
+    let fixture = start_with_surplus_bridge(json!({"gracefulShutdownTimeout": "2m", "moveEndpoints": "never"})).await;
     fixture.wait_deleted("alone-jvb-1").await;
     fixture
         .eventually("an event reports the number of participants", async || {

@@ -67,7 +67,7 @@ pub struct BridgeSpec {
     /// `atDeadline` (when `gracefulShutdownTimeout` expires) or `atOnce` (when the drain starts). Moving a participant
     /// briefly interrupts their audio and video. Even with `never`, participants move at `nodeDrainDeadline`, and at
     /// the deadline of an autoscaled bridge's scale-down. The `daemonset` strategy ignores this field. Defaults to
-    /// `never`.
+    /// `atDeadline`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(schema_with = "schema::optional_enum::<MoveEndpoints>")]
     pub move_endpoints: Option<MoveEndpoints>,
@@ -87,9 +87,9 @@ pub struct BridgeSpec {
 #[serde(rename_all = "camelCase")]
 pub enum MoveEndpoints {
     /// Waits for participants to leave, and disconnects those who remain at the deadline.
-    #[default]
     Never,
     /// Moves participants at the drain deadline.
+    #[default]
     AtDeadline,
     /// Moves participants as soon as the drain starts.
     AtOnce,
