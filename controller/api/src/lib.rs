@@ -32,7 +32,7 @@ use std::collections::BTreeMap;
 pub use autoscaling::{AutoscalingSpec, AutoscalingStatus};
 pub use component::{
     BridgePorts, BridgeServiceSpec, BridgeSpec, BridgeStrategy, BucketSpec, ExposureType, JicofoSpec, JigasiSpec,
-    MoveEndpoints, PodSettings, ProsodySpec, RecorderSpec, StrategyType, WebSpec,
+    MoveEndpoints, PodSettings, ProsodySpec, RecorderSpec, ScalingRule, StrategyType, WebSpec,
 };
 pub use edge::{GatewayParent, GatewaySpec, IngressSpec, NetworkPolicySpec, ProxyServiceSpec, ProxySpec};
 use kube::{CustomResource, KubeSchema};

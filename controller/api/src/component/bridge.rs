@@ -76,10 +76,27 @@ pub struct BridgeSpec {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub scaling: Option<ScalingSpec>,
 
+    /// Rule by which the `autoscaled` strategy changes the number of bridges. `followLoad` adds as many as the load needs.
+    /// `fixedSteps` is the rule of jitsi-autoscaler. Defaults to `fixedSteps` if `scaling` or the shard's `groups` set
+    /// `gracePeriod`, or a field that ends in `Quantity` or `PeriodsCount`, and otherwise to `followLoad`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(schema_with = "schema::optional_enum::<ScalingRule>")]
+    pub scaling_rule: Option<ScalingRule>,
+
     /// Shares the bridges among all shards of the Jitsi. If false, each bridge serves only its own shard. Sharing
     /// requires `existingSecret`, because all shards must use the same XMPP password. Defaults to false.
     #[serde(default, skip_serializing_if = "schema::is_false")]
     pub shared: bool,
+}
+
+/// Rule by which the load changes the number of bridges.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub enum ScalingRule {
+    /// Adds as many bridges as the load needs.
+    FollowLoad,
+    /// Adds and removes fixed quantities after fixed periods, as jitsi-autoscaler does.
+    FixedSteps,
 }
 
 /// Policy for moving participants off a draining bridge.

@@ -3,7 +3,9 @@
 
 use std::time::Duration;
 
-use controller_api::{GroupKind, GroupSpec, JitsiShardSpec, ScalingSpec, ScheduleSpec, TimeText, parse_time};
+use controller_api::{
+    GroupKind, GroupSpec, JitsiShardSpec, ScalingRule, ScalingSpec, ScheduleSpec, TimeText, parse_time,
+};
 use controller_plan::scaling::{Basis, GroupModel, Measure, Options, Step};
 use jiff::Timestamp;
 
@@ -127,8 +129,15 @@ pub fn group(component: &GroupSettings<'_>, overrides: Option<&GroupSpec>, probl
     }
 }
 
-/// Returns the rule for a shard's bridges. Settings that only jitsi-autoscaler's rule has select that rule, and so does
-/// an override, which is how the REST API changes a group.
+/// Returns the scaling settings of a shard's bridges, and those of its override.
+fn bridge_settings(spec: &JitsiShardSpec) -> impl Iterator<Item = &ScalingSpec> {
+    let own = spec.template.jvb.as_ref().and_then(|jvb| jvb.scaling.as_ref());
+    let overrides = spec.groups.iter().filter(|group| group.kind == GroupKind::Jvb);
+    own.into_iter().chain(overrides.filter_map(|group| group.scaling.as_ref()))
+}
+
+/// Returns the rule for a shard's bridges. If the spec names none, settings that only jitsi-autoscaler's rule has select
+/// that rule.
 pub fn bridge_step(spec: &JitsiShardSpec) -> Step {
     macro_rules! sets_pace {
         ($options:expr) => {
@@ -143,23 +152,24 @@ pub fn bridge_step(spec: &JitsiShardSpec) -> Step {
         };
     }
 
-    let scaling = spec.template.jvb.as_ref().and_then(|jvb| jvb.scaling.as_ref());
-    let is_explicit = scaling.is_some_and(|scaling| {
+    let has_pace = bridge_settings(spec).any(|scaling| {
         let mut periods = scaling.scheduled_scaling.iter().flat_map(|schedule| &schedule.periods);
         sets_pace!(scaling)
             || scaling.grace_period.is_some()
             || periods.any(|period| sets_pace!(period.scaling_options))
     });
-    let has_override = spec.groups.iter().any(|group| group.kind == GroupKind::Jvb);
 
-    if is_explicit || has_override { Step::Fixed } else { Step::Proportional }
+    match spec.template.jvb.as_ref().and_then(|jvb| jvb.scaling_rule) {
+        Some(ScalingRule::FixedSteps) => Step::Fixed,
+        None if has_pace => Step::Fixed,
+        Some(ScalingRule::FollowLoad) | None => Step::Proportional,
+    }
 }
 
 /// Returns how the load of a shard's bridges is measured. An operator's thresholds apply to the reported stress, as they
 /// do in jitsi-autoscaler.
 pub fn bridge_measure(spec: &JitsiShardSpec, packet_capacity: Option<f64>) -> Measure {
-    let scaling = spec.template.jvb.as_ref().and_then(|jvb| jvb.scaling.as_ref());
-    let has_threshold = scaling.is_some_and(|scaling| {
+    let has_threshold = bridge_settings(spec).any(|scaling| {
         let periods = scaling.scheduled_scaling.iter().flat_map(|schedule| &schedule.periods);
         let mut options = periods.map(|period| &period.scaling_options);
 
@@ -250,7 +260,15 @@ mod tests {
     }
 
     #[test]
-    fn explicit_pace_and_overrides_select_the_fixed_step() {
+    fn named_rule_takes_precedence_over_the_settings() {
+        let step = |jvb| bridge_step(&serde_json::from_value(json!({"domain": "example.org", "jvb": jvb})).unwrap());
+
+        assert_eq!(step(json!({"scalingRule": "fixedSteps"})), Step::Fixed);
+        assert_eq!(step(json!({"scalingRule": "followLoad", "scaling": {"gracePeriod": "8m"}})), Step::Proportional);
+    }
+
+    #[test]
+    fn explicit_pace_selects_the_fixed_step_and_a_count_does_not() {
         let step = |scaling, groups| {
             let spec = json!({"domain": "example.org", "jvb": {"scaling": scaling}, "groups": groups});
             bridge_step(&serde_json::from_value(spec).unwrap())
@@ -262,13 +280,17 @@ mod tests {
         };
 
         for scaling in [json!(null), json!({"scaleUpThreshold": 0.5}), schedule(json!({"minDesired": 3}))] {
-            assert_eq!(step(scaling.clone(), json!([{"kind": "jibri"}])), Step::Proportional);
-            assert_eq!(step(scaling, json!([{"kind": "jvb"}])), Step::Fixed);
+            assert_eq!(
+                step(scaling.clone(), json!([{"kind": "jibri", "scaling": {"gracePeriod": "8m"}}])),
+                Step::Proportional
+            );
+            assert_eq!(step(scaling, json!([{"kind": "jvb", "minDesired": 3}])), Step::Proportional);
         }
         for scaling in
             [json!({"scaleUpQuantity": 1}), json!({"gracePeriod": "8m"}), schedule(json!({"scaleDownQuantity": 0}))]
         {
-            assert_eq!(step(scaling, json!([])), Step::Fixed);
+            assert_eq!(step(scaling.clone(), json!([])), Step::Fixed);
+            assert_eq!(step(json!(null), json!([{"kind": "jvb", "scaling": scaling}])), Step::Fixed);
         }
     }
 

@@ -12,7 +12,7 @@ use crate::apply::{self, MANAGER, Refusals, patching, write};
 
 const DRAIN_SETTINGS: [&str; 3] = ["drainDeadline", "nodeDrainDeadline", "disableDisruptionBudgets"];
 const SCALED_COMPONENTS: [&str; 5] = ["jvb", "jibri", "sipJibri", "jigasi", "web"];
-const SCALING_SETTINGS: [&str; 4] = ["strategy", "replicas", "maxReplicas", "scaling"];
+const SCALING_SETTINGS: [&str; 5] = ["strategy", "replicas", "maxReplicas", "scaling", "scalingRule"];
 
 impl JitsiReconciler<'_> {
     pub(super) async fn propagate_settings(&self, plan: &Plan) -> Result<(), apply::Error> {
