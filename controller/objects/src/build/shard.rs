@@ -77,8 +77,8 @@ pub fn shared_env(model: &ShardModel) -> Variables {
 /// signalling components and the shared environment.
 ///
 /// The shard's name is excluded, so that shards with the same spec have the same revision. The result continues with a
-/// hyphen and a second checksum. It covers Jicofo's Java option, and what only the shards of a Jitsi get: Roompin's
-/// Prosody module (the shard module), Jicofo's load redistribution, and the placement rule.
+/// hyphen and a second checksum. It covers Jicofo's Java option and load redistribution, and what only the shards of a
+/// Jitsi get: Roompin's Prosody module (the shard module), and the placement rule.
 pub fn signalling_revision(model: &ShardModel) -> String {
     let mut neutral = ShardModel { name: "shard".to_owned(), jitsi: None, ..model.clone() };
     if model.secret_is_ours {
@@ -95,7 +95,7 @@ pub fn signalling_revision(model: &ShardModel) -> String {
     let templates: Vec<_> = templates.map(|template| serde_json::to_value(template).unwrap_or_default()).collect();
     let revision = checksum(&(templates, &shard.shared_env));
     if model.jitsi.is_none() {
-        return format!("{revision}-{}", checksum(&java::OPTION));
+        return format!("{revision}-{}", checksum(&(components::jicofo::LOAD_REDISTRIBUTION, java::OPTION)));
     }
 
     neutral.jitsi = Some("jitsi".to_owned());

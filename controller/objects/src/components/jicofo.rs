@@ -61,6 +61,6 @@ impl Definition for Jicofo {
     }
 
     fn signalling_template(&self, shard: &WiredShard<'_>) -> Option<PodTemplateSpec> {
-        Some(objects::template(shard))
+        Some(objects::template(shard, &[]))
     }
 }

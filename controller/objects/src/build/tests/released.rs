@@ -18,7 +18,7 @@ fn signalling_revision_is_unchanged_for_a_pinned_image_tag() {
 }
 
 #[test]
-fn load_redistribution_is_a_default_only_where_an_update_can_replace_the_shard() {
+fn load_redistribution_is_a_default_of_all_shards() {
     let setting = |model: &ShardModel| {
         let jicofo = find(build_shard(model, None).all(), "Deployment", &format!("{}-jicofo", model.name));
         let env = jicofo["spec"]["template"]["spec"]["containers"][0]["env"].as_array().unwrap().clone();
@@ -28,5 +28,5 @@ fn load_redistribution_is_a_default_only_where_an_update_can_replace_the_shard()
 
     assert_eq!(setting(&with(json!({}))), Some(json!("true")));
     assert_eq!(setting(&with(json!({"JICOFO_ENABLE_LOAD_REDISTRIBUTION": "false"}))), Some(json!("false")));
-    assert_eq!(setting(&ShardModel { jitsi: None, ..with(json!({})) }), None);
+    assert_eq!(setting(&ShardModel { jitsi: None, ..with(json!({})) }), Some(json!("true")));
 }

@@ -18,11 +18,11 @@ use crate::{
 const JICOFO: Component = Component::Jicofo;
 pub(super) const HTTP_PORT: i32 = 8888;
 pub(super) const PASSWORDS: &[&str] = &["JICOFO_AUTH_PASSWORD"];
-/// The default that lets new bridges relieve overloaded ones. Only a Jitsi's shards get it, because updating the
-/// controller can replace those without interrupting a meeting.
+/// The default that lets new bridges relieve overloaded ones.
 pub(crate) const LOAD_REDISTRIBUTION: (&str, &str) = ("JICOFO_ENABLE_LOAD_REDISTRIBUTION", "true");
 
-pub(super) fn template(shard: &WiredShard<'_>) -> PodTemplateSpec {
+/// Builds the pod. `added` are the defaults that belong to the second part of the signalling revision.
+pub(super) fn template(shard: &WiredShard<'_>, added: &[(&'static str, &'static str)]) -> PodTemplateSpec {
     let model = shard.model;
     let mut defaults = vec![
         // Without this variable, the REST port binds to loopback and the controller cannot read the number of
@@ -33,9 +33,7 @@ pub(super) fn template(shard: &WiredShard<'_>) -> PodTemplateSpec {
         ("JICOFO_OCTO_REGION", model.region.as_str()),
         ("OCTO_BRIDGE_SELECTION_STRATEGY", "RegionBasedBridgeSelectionStrategy"),
     ];
-    if model.jitsi.is_some() {
-        defaults.push(LOAD_REDISTRIBUTION);
-    }
+    defaults.extend_from_slice(added);
 
     let mut env = shard.container_env(JICOFO, &defaults);
     env.extend(env::passwords(model, PASSWORDS));
@@ -58,7 +56,12 @@ pub(super) fn template(shard: &WiredShard<'_>) -> PodTemplateSpec {
 pub(super) fn deployment(shard: &WiredShard<'_>) -> Object {
     // The old pod stops before the new one starts, because two Jicofo instances would both invite participants to the
     // same conferences.
-    workload::deployment(Target::in_shard(shard.model, JICOFO), 1, Rollout::Recreate, template(shard))
+    workload::deployment(
+        Target::in_shard(shard.model, JICOFO),
+        1,
+        Rollout::Recreate,
+        template(shard, &[LOAD_REDISTRIBUTION]),
+    )
 }
 
 pub(super) fn service(model: &ShardModel) -> Object {
