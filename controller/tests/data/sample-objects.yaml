@@ -140,19 +140,26 @@ data:
         find "$folder" -type f ! -name metadata.json -size +0 2>/dev/null | grep -q .
     }
 
+    # Files that disappear from the pod may have been copied, but nothing proves it.
+    note_removal() {
+        [ "$result" = FAILED ] || result=REMOVED
+    }
+
+    # The arguments are the files that the last round could not upload. A room's name, and so a file's, can begin with a dot.
     upload_all() {
         while :; do
-            left=""
-            for file in "$folder"/*; do
-                [ ! -f "$file" ] || cut_up "$file" || left="$file (no disk space to split it)"
+            for file; do [ -e "$file" ] || note_removal; done
+            set --
+            for file in "$folder"/* "$folder"/.*; do
+                [ ! -f "$file" ] || cut_up "$file" || { set -- "$@" "$file"; why="no disk space to split it"; }
             done
-            [ -n "$left" ] || for file in "$folder"/*; do
+            [ $# -gt 0 ] || for file in "$folder"/* "$folder"/.*; do
                 [ -f "$file" ] || continue
-                upload "$file" && rm -f "$file" || left="$file (HTTP status $status)"
+                upload "$file" && rm -f "$file" || { set -- "$@" "$file"; why="HTTP status $status"; }
             done
-            [ -n "$left" ] || return 0
+            [ $# -gt 0 ] || return 0
             say NOT_TAKEN
-            echo "not uploaded yet: $left" >&2
+            echo "not uploaded yet: $* ($why)" >&2
             sleep 30
             [ ! -s "$current_bucket" ] || read -r S3_URL S3_BUCKET S3_REGION <"$current_bucket"
         done
@@ -162,12 +169,12 @@ data:
     run_custom_script() {
         pause=30
         until "$custom_script" "$folder" 9>&-; do
-            has_media || { result=ENDED; return; }
+            has_media || { note_removal; return; }
             say SCRIPT_FAILED
             echo "the finalize script failed, and runs again in $pause seconds" >&2
             sleep "$pause"
 
-            has_media || return
+            has_media || { note_removal; return; }
             pause=$((pause < 240 ? pause * 2 : pause))
             [ ! -e "$current_script" ] || custom_script=$current_script
         done
@@ -175,14 +182,12 @@ data:
 
     # Waits for an operator to copy and delete the files. $1 is the reason.
     wait_for_collection() {
-        minutes=1440
         while has_media; do
-            [ "$minutes" -gt 0 ] || { result=LOST; return; }
             say "$1"
-            echo "the recording waits in $folder for $minutes minutes" >&2
+            echo "the recording waits in $folder until its files are removed" >&2
             sleep 60
-            minutes=$((minutes - 1))
         done
+        note_removal
     }
 
     if [ "$1" = --check-bucket ]; then
@@ -210,7 +215,6 @@ data:
     echo "$folder" >"$state/finalized"
     # A Jibri that is shutting down stops the container as soon as this script exits. Leave time for the report.
     [ ! -e "$state/stopping" ] || sleep 20
-    [ "$result" != LOST ]
   supervise.sh: |
     #!/bin/sh
     # Follows a Jibri through its only session, and reports the outcome to the controller. If Jibri crashes, this script
@@ -387,6 +391,17 @@ data:
         [ ! -s $state/directory ] || "$JIBRI_FINALIZE_RECORDING_SCRIPT_PATH" "$(cat $state/directory)"
     }
 
+    # Jibri also ends its session if finalize.sh was killed. Reporting an outcome would then get the recording deleted.
+    finish_storing() {
+        if [ "$JIBRI_FINALIZE_RECORDING_SCRIPT_PATH" != /config/finalize.sh ] || [ ! -s $state/directory ]; then return; fi
+
+        while [ ! -s $state/result ] && [ -d "$(cat $state/directory)" ]; do
+            report '"recordingWaits":"SCRIPT_FAILED"'
+            /config/finalize.sh "$(cat $state/directory)"
+            [ -s $state/result ] || sleep 30
+        done
+    }
+
     report_outcome() {
         # Only the names of errors are taken from the logs, whose lines can contain passwords.
         errors=$(grep -soE 'net::ERR_[A-Z_]+|Error: [A-Za-z]+ (SESSION|SYSTEM)' /storage/logs/log.0.txt |
@@ -414,6 +429,7 @@ data:
             keep_jibri_down >/dev/null 2>&1 8>&- &
             store_partial_recording
         fi
+        finish_storing
         report_outcome
         touch $state/done
     ) 8>$state/supervising
@@ -3015,8 +3031,8 @@ kind: Pod
 metadata:
   annotations:
     apps.jit.si/env-checksum: 29b749e20ec657bb
-    apps.jit.si/files-checksum: 2fb9e36bdcf61fe9
-    apps.jit.si/template-revision: 91ecb261206f7a57
+    apps.jit.si/files-checksum: 6288ba2d414ce54f
+    apps.jit.si/template-revision: b6bc72dea9f44343
     cluster-autoscaler.kubernetes.io/safe-to-evict: "true"
     karpenter.sh/do-not-disrupt: "false"
   labels:
@@ -3221,7 +3237,7 @@ kind: Pod
 metadata:
   annotations:
     apps.jit.si/env-checksum: 29b749e20ec657bb
-    apps.jit.si/files-checksum: 2fb9e36bdcf61fe9
+    apps.jit.si/files-checksum: 6288ba2d414ce54f
     apps.jit.si/protected-until: "1970-01-01T00:00:00Z"
     apps.jit.si/recording-outcome: ""
     apps.jit.si/template-revision: unsettled
