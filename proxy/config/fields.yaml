@@ -242,8 +242,8 @@
   values: "`open`, `jwt`, `password`"
   choices: [open, jwt, password]
   about: >-
-    The login that the shards require to start a meeting. With `jwt` or `password`, a shard gets no rooms until the
-    proxy has [verified that it requires a login](meeting-check.md#the-login).
+    The [weakest acceptable login](meeting-check.md#a-minimum-login). With `jwt` or `password`, a shard gets no rooms
+    until the proxy has verified that it requires a login.
 - path: jitsi.guests
   values: boolean
   about: >-
