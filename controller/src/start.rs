@@ -131,6 +131,7 @@ fn defaults(run: &Run) -> Result<Defaults, String> {
     Ok(Defaults {
         registry: run.image_registry.clone().unwrap_or(built_in.registry),
         tag: run.image_tag.clone().unwrap_or(built_in.tag),
+        is_tag_explicit: run.image_tag.is_some(),
         proxy_image: run.proxy_image.clone().unwrap_or(built_in.proxy_image),
         cluster_domain: run.cluster_domain.clone().unwrap_or(built_in.cluster_domain),
         namespace: run.pod_namespace.clone(),

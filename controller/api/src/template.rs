@@ -181,8 +181,8 @@ pub struct ImageSpec {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub registry: Option<String>,
 
-    /// Tag to use for all Jitsi images. The tag must be `stable-11146-2` or later. Defaults to `stable-11509-1`. You
-    /// can change the default with the controller's `--image-tag` flag.
+    /// Tag to use for all Jitsi images. The tag must be `stable-11146-2` or later. Defaults to `stable-11509-1`. A
+    /// resource keeps its first default when the controller is updated, unless that has the flag `--image-tag`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub tag: Option<String>,
 

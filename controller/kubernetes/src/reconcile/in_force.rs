@@ -134,6 +134,8 @@ pub(super) async fn read<K: Specified>(
     let mut spec = object.data["spec"].clone();
     if is_of_jitsi {
         observe::images::complete(&context.client, namespace, name, &mut spec).await?;
+    } else {
+        state.default_tag = complete_tag(&mut spec, state.default_tag.take(), &context.defaults);
     }
 
     let mut resource = with_spec::<K>(&object, &spec);
@@ -194,7 +196,7 @@ pub(super) async fn read<K: Specified>(
             warning = update(context, namespace, &owner, &mut state, &settings, &references).await?;
         }
         revisions = state.revisions(&references);
-        K::complete(model, &revisions, warning);
+        K::complete(model, &revisions, warning.or_else(|| outdated_tag(&state, &context.defaults)));
     }
 
     // `groups` only overrides how the groups scale. Leave it out of the revision, so that a change starts no rollout.
@@ -202,6 +204,25 @@ pub(super) async fn read<K: Specified>(
     let Defaults { registry, tag, proxy_image, .. } = &context.defaults;
     let revision = build::checksum(&(settings, revisions, registry, tag, proxy_image));
     Ok(Some(InForce { resource, model, rejection, revision }))
+}
+
+/// Gives a spec without `image.tag` the default that it has had so far, so that an update of the controller does not
+/// change the release of Jitsi Meet. Returns that default.
+fn complete_tag(spec: &mut Value, stored: Option<String>, defaults: &Defaults) -> Option<String> {
+    let image = spec.as_object_mut()?.entry("image").or_insert_with(|| json!({})).as_object_mut()?;
+    if image.contains_key("tag") {
+        return None;
+    }
+
+    let tag = stored.filter(|_| !defaults.is_tag_explicit).unwrap_or_else(|| defaults.tag.clone());
+    image.insert("tag".to_owned(), json!(tag));
+    Some(tag)
+}
+
+fn outdated_tag(state: &StoredState, defaults: &Defaults) -> Option<Problem> {
+    let tag = state.default_tag.as_ref().filter(|tag| **tag != defaults.tag)?;
+    let advice = format!("is unset, so the release stays at {tag}; set it to update, for example to {}", defaults.tag);
+    Some(Problem { path: "spec.image.tag".to_owned(), advice })
 }
 
 /// Stores the valid spec and the revisions of its references. If the API server refuses that, `state` stays unchanged

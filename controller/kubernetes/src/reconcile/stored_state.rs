@@ -1,5 +1,5 @@
-//! The state that the controller stores for a Jitsi or a standalone shard: the last valid spec, and the revisions of
-//! the Secrets and ConfigMaps that it refers to.
+//! The state that the controller stores for a Jitsi or a standalone shard: the last valid spec, its default tag, and
+//! the revisions of the Secrets and ConfigMaps that it refers to.
 //!
 //! The state is stored in a Secret and not in the status, because a weak password can be recovered from its checksum,
 //! and because backups omit the status.
@@ -36,6 +36,9 @@ const MAX_REFERENCES: usize = 1000;
 #[serde(default)]
 pub(super) struct StoredState {
     pub(super) spec: Option<Value>,
+    /// The tag of the Jitsi images, while the spec names none.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) default_tag: Option<String>,
     /// The checksum of each reference's data, and the number of times that it has changed.
     references: BTreeMap<String, (String, i64)>,
     #[serde(skip)]

@@ -9,6 +9,8 @@ pub struct Defaults {
     pub registry: String,
     /// Tag of the Jitsi images.
     pub tag: String,
+    /// Whether the operator has chosen `tag`. Otherwise it applies only to new resources.
+    pub is_tag_explicit: bool,
     /// Image whose entry point is roompin-proxy.
     pub proxy_image: String,
     /// DNS domain of the cluster.
@@ -54,6 +56,7 @@ impl Default for Defaults {
         Self {
             registry: "ghcr.io/jitsi".to_owned(),
             tag: "stable-11509-1".to_owned(),
+            is_tag_explicit: false,
             proxy_image: concat!("ghcr.io/roompin/roompin:", env!("CARGO_PKG_VERSION")).to_owned(),
             cluster_domain: "cluster.local".to_owned(),
             namespace: None,

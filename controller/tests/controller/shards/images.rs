@@ -23,6 +23,7 @@ async fn shard_keeps_its_images_under_a_controller_with_another_default() {
             kit.api().patch(&path, MERGE, &json!({"spec": {"image": null}})).await.ok();
         }
         let working_tag = std::mem::replace(&mut kit.defaults.tag, "missing".to_owned());
+        kit.defaults.is_tag_explicit = true;
         let kit = kit.with_leader().await;
         kit.wait_for_condition("Stalled", "True", "cannot be pulled").await;
 
@@ -42,4 +43,22 @@ async fn shard_keeps_its_images_under_a_controller_with_another_default() {
         let jitsi = kit.api().get("apps.jit.si/v1alpha1/jitsis/jitsi-sample").await.ok();
         assert_eq!(jitsi["status"]["version"], working_tag);
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn jitsi_without_a_tag_keeps_its_release_under_a_newer_controller() {
+    let mut kit = TestController::start().await;
+    let first = kit.run("first").await;
+    kit.create_jitsi(json!({})).await;
+    kit.wait_ready(1).await;
+    first.end().await;
+
+    let first_tag = std::mem::replace(&mut kit.defaults.tag, "stable-99999".to_owned());
+    let kit = kit.with_leader().await;
+    kit.scale(2).await;
+    kit.wait_ready(2).await;
+    for shard in kit.shards().list(&ListParams::default()).await.unwrap() {
+        assert_eq!(shard.spec.template.image.unwrap().tag.as_ref(), Some(&first_tag));
+    }
+    kit.wait_for_condition("HasWarnings", "True", &format!("stays at {first_tag}")).await;
 }
