@@ -473,7 +473,7 @@ spec:
                   claimName:
                     description: |-
                       Name of an existing PersistentVolumeClaim that stores the pads. The controller never changes or deletes the
-                      claim. If unset, all pads are lost when Etherpad's pod is replaced.
+                      claim. If unset, the controller creates the claim `NAME-pads`, unless `env` selects a database server.
                     maxLength: 253
                     nullable: true
                     type: string
@@ -949,8 +949,8 @@ spec:
                     type: string
                   tag:
                     description: |-
-                      Tag to use for all Jitsi images. The tag must be `stable-11146-2` or later. Defaults to `stable-11509-1`. You
-                      can change the default with the controller's `--image-tag` flag.
+                      Tag to use for all Jitsi images. The tag must be `stable-11146-2` or later. Defaults to `stable-11509-1`. A
+                      resource keeps its first default when the controller is updated, unless that has the flag `--image-tag`.
                     nullable: true
                     type: string
                 type: object
@@ -1021,7 +1021,7 @@ spec:
                   bucket:
                     description: |-
                       S3 bucket that finished recordings are uploaded to. Without this field or `finalizeScriptCM`, a recording waits
-                      in its pod for 24 hours, and is then deleted with the pod.
+                      in its pod until you remove its files.
                     nullable: true
                     properties:
                       host:
@@ -2925,7 +2925,7 @@ spec:
                       `atDeadline` (when `gracefulShutdownTimeout` expires) or `atOnce` (when the drain starts). Moving a participant
                       briefly interrupts their audio and video. Even with `never`, participants move at `nodeDrainDeadline`, and at
                       the deadline of an autoscaled bridge's scale-down. The `daemonset` strategy ignores this field. Defaults to
-                      `never`.
+                      `atDeadline`.
                     enum:
                     - never
                     - atDeadline
@@ -3394,6 +3394,16 @@ spec:
                             type: string
                         type: object
                     type: object
+                  scalingRule:
+                    description: |-
+                      Rule by which the `autoscaled` strategy changes the number of bridges. `followLoad` adds as many as the load needs.
+                      `fixedSteps` is the rule of jitsi-autoscaler. Defaults to `fixedSteps` if `scaling` or the shard's `groups` set
+                      `gracePeriod`, or a field that ends in `Quantity` or `PeriodsCount`, and otherwise to `followLoad`.
+                    enum:
+                    - followLoad
+                    - fixedSteps
+                    nullable: true
+                    type: string
                   service:
                     description: 'Settings for the Service in front of the bridges.
                       Requires `exposure: loadBalancer`.'
@@ -3414,8 +3424,8 @@ spec:
                     type: object
                   serviceAccountName:
                     description: |-
-                      Name of the pods' ServiceAccount. A shard's components do not need one. For proxies and media routers, bind your
-                      account to the Role `NAME-proxy` or `NAME-media`.
+                      Name of the pods' ServiceAccount. A shard's components do not need one. The controller grants the account of
+                      the proxies or media routers the permissions that they need.
                     maxLength: 253
                     nullable: true
                     type: string
@@ -4161,7 +4171,7 @@ spec:
                     description: |-
                       NetworkPolicy peers that select the controller's pods. The controller must be able to reach the bridges and
                       Jicofo. Defaults to pods labelled `app.kubernetes.io/name: roompin` and
-                      `app.kubernetes.io/component: controller` in any namespace.
+                      `app.kubernetes.io/component: controller` in the controller's namespace.
                     items:
                       properties:
                         ipBlock:
@@ -4316,8 +4326,7 @@ spec:
                     description: |-
                       Networks of the machines, in CIDR notation. The load balancer and Prosody's NetworkPolicy admit these networks.
                       If the Service's external traffic policy is `Cluster`, also list the addresses from which the cluster's nodes
-                      forward connections. The Service's node ports then admit any source, so close them with a firewall or set
-                      `service.allocateLoadBalancerNodePorts` to false. This field is required.
+                      forward connections. This field is required.
                     items:
                       maxLength: 64
                       type: string
@@ -4342,8 +4351,9 @@ spec:
                     properties:
                       allocateLoadBalancerNodePorts:
                         description: |-
-                          Whether a `LoadBalancer` Service also gets node ports, which `from` does not protect. Set this field to false
-                          before the Service is created, unless your load balancer forwards traffic to node ports. Defaults to true.
+                          Whether a `LoadBalancer` Service also gets node ports, which `from` does not protect. Set this field to true
+                          only if your load balancer forwards traffic to node ports, and admit only the load balancer to them in your
+                          firewall. If unset, a new Service gets none, and an existing one keeps its setting.
                         nullable: true
                         type: boolean
                       annotations:
@@ -5306,7 +5316,7 @@ spec:
                   bucket:
                     description: |-
                       S3 bucket that finished recordings are uploaded to. Without this field or `finalizeScriptCM`, a recording waits
-                      in its pod for 24 hours, and is then deleted with the pod.
+                      in its pod until you remove its files.
                     nullable: true
                     properties:
                       host:
@@ -6403,7 +6413,8 @@ spec:
                   have private addresses, or if your ingress has a public address. Your list replaces the default, so it must
                   include the pod network and every ingress controller or load balancer. To use a different list for the proxies
                   only, set `front.trusted_proxies` in `proxy.config`. Defaults to the loopback addresses, `10.0.0.0/8`,
-                  `172.16.0.0/12`, `192.168.0.0/16`, `100.64.0.0/10` and `fc00::/7`.
+                  `172.16.0.0/12`, `192.168.0.0/16`, `100.64.0.0/10` and `fc00::/7`, with which a claimed address passes no
+                  `allow` rule of the proxies.
                 items:
                   type: string
                 type: array
@@ -8556,8 +8567,8 @@ spec:
                     type: string
                   tag:
                     description: |-
-                      Tag to use for all Jitsi images. The tag must be `stable-11146-2` or later. Defaults to `stable-11509-1`. You
-                      can change the default with the controller's `--image-tag` flag.
+                      Tag to use for all Jitsi images. The tag must be `stable-11146-2` or later. Defaults to `stable-11509-1`. A
+                      resource keeps its first default when the controller is updated, unless that has the flag `--image-tag`.
                     nullable: true
                     type: string
                 type: object
@@ -8584,7 +8595,7 @@ spec:
                   bucket:
                     description: |-
                       S3 bucket that finished recordings are uploaded to. Without this field or `finalizeScriptCM`, a recording waits
-                      in its pod for 24 hours, and is then deleted with the pod.
+                      in its pod until you remove its files.
                     nullable: true
                     properties:
                       host:
@@ -10488,7 +10499,7 @@ spec:
                       `atDeadline` (when `gracefulShutdownTimeout` expires) or `atOnce` (when the drain starts). Moving a participant
                       briefly interrupts their audio and video. Even with `never`, participants move at `nodeDrainDeadline`, and at
                       the deadline of an autoscaled bridge's scale-down. The `daemonset` strategy ignores this field. Defaults to
-                      `never`.
+                      `atDeadline`.
                     enum:
                     - never
                     - atDeadline
@@ -10957,6 +10968,16 @@ spec:
                             type: string
                         type: object
                     type: object
+                  scalingRule:
+                    description: |-
+                      Rule by which the `autoscaled` strategy changes the number of bridges. `followLoad` adds as many as the load needs.
+                      `fixedSteps` is the rule of jitsi-autoscaler. Defaults to `fixedSteps` if `scaling` or the shard's `groups` set
+                      `gracePeriod`, or a field that ends in `Quantity` or `PeriodsCount`, and otherwise to `followLoad`.
+                    enum:
+                    - followLoad
+                    - fixedSteps
+                    nullable: true
+                    type: string
                   service:
                     description: 'Settings for the Service in front of the bridges.
                       Requires `exposure: loadBalancer`.'
@@ -10977,8 +10998,8 @@ spec:
                     type: object
                   serviceAccountName:
                     description: |-
-                      Name of the pods' ServiceAccount. A shard's components do not need one. For proxies and media routers, bind your
-                      account to the Role `NAME-proxy` or `NAME-media`.
+                      Name of the pods' ServiceAccount. A shard's components do not need one. The controller grants the account of
+                      the proxies or media routers the permissions that they need.
                     maxLength: 253
                     nullable: true
                     type: string
@@ -11724,7 +11745,7 @@ spec:
                     description: |-
                       NetworkPolicy peers that select the controller's pods. The controller must be able to reach the bridges and
                       Jicofo. Defaults to pods labelled `app.kubernetes.io/name: roompin` and
-                      `app.kubernetes.io/component: controller` in any namespace.
+                      `app.kubernetes.io/component: controller` in the controller's namespace.
                     items:
                       properties:
                         ipBlock:
@@ -11879,8 +11900,7 @@ spec:
                     description: |-
                       Networks of the machines, in CIDR notation. The load balancer and Prosody's NetworkPolicy admit these networks.
                       If the Service's external traffic policy is `Cluster`, also list the addresses from which the cluster's nodes
-                      forward connections. The Service's node ports then admit any source, so close them with a firewall or set
-                      `service.allocateLoadBalancerNodePorts` to false. This field is required.
+                      forward connections. This field is required.
                     items:
                       maxLength: 64
                       type: string
@@ -11905,8 +11925,9 @@ spec:
                     properties:
                       allocateLoadBalancerNodePorts:
                         description: |-
-                          Whether a `LoadBalancer` Service also gets node ports, which `from` does not protect. Set this field to false
-                          before the Service is created, unless your load balancer forwards traffic to node ports. Defaults to true.
+                          Whether a `LoadBalancer` Service also gets node ports, which `from` does not protect. Set this field to true
+                          only if your load balancer forwards traffic to node ports, and admit only the load balancer to them in your
+                          firewall. If unset, a new Service gets none, and an existing one keeps its setting.
                         nullable: true
                         type: boolean
                       annotations:
@@ -12432,7 +12453,7 @@ spec:
                   bucket:
                     description: |-
                       S3 bucket that finished recordings are uploaded to. Without this field or `finalizeScriptCM`, a recording waits
-                      in its pod for 24 hours, and is then deleted with the pod.
+                      in its pod until you remove its files.
                     nullable: true
                     properties:
                       host:
@@ -13536,7 +13557,8 @@ spec:
                   have private addresses, or if your ingress has a public address. Your list replaces the default, so it must
                   include the pod network and every ingress controller or load balancer. To use a different list for the proxies
                   only, set `front.trusted_proxies` in `proxy.config`. Defaults to the loopback addresses, `10.0.0.0/8`,
-                  `172.16.0.0/12`, `192.168.0.0/16`, `100.64.0.0/10` and `fc00::/7`.
+                  `172.16.0.0/12`, `192.168.0.0/16`, `100.64.0.0/10` and `fc00::/7`, with which a claimed address passes no
+                  `allow` rule of the proxies.
                 items:
                   type: string
                 type: array
@@ -14932,6 +14954,13 @@ rules:
   - create
   - patch
   - delete
+- apiGroups:
+  - ""
+  resources:
+  - persistentvolumeclaims
+  verbs:
+  - get
+  - create
 - apiGroups:
   - apps
   resources:

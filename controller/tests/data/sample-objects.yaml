@@ -623,25 +623,13 @@ data:
       listen: "[::]:7946"
       peers:
       - jitsi-sample-proxy-mesh.default.svc.cluster.local:7946
-    front:
-      trusted_proxies:
-      - "127.0.0.1"
-      - "::1"
-      - 10.0.0.0/8
-      - 172.16.0.0/12
-      - 192.168.0.0/16
-      - 100.64.0.0/10
-      - fc00::/7
     jitsi:
       domain: hack.liiib.re
     listen: "[::]:8080"
     log:
       format: json
-    probes:
-      http:
-        path: /http-bind
     rooms:
-      fail_over_to_drained: true
+      key_file: /etc/roompin/mesh/room.key
     shard_module:
       key_file: /etc/roompin/shard/shard.key
     shards:
@@ -649,17 +637,6 @@ data:
       - namespace: default
         port: http
         selector: apps.jit.si/shard-state,apps.jit.si/jitsi=jitsi-sample
-        shard_label: apps.jit.si/shard
-        state_label: apps.jit.si/shard-state
-    shutdown:
-      drain_delay: 5s
-      drain_window: 20s
-    snapshot:
-      path: /var/lib/roompin/pins.snapshot
-    tunnels:
-      rejoin:
-        muc_domains:
-        - muc.hack.liiib.re
 kind: ConfigMap
 metadata:
   labels:
@@ -683,7 +660,7 @@ apiVersion: apps/v1
 kind: Deployment
 metadata:
   annotations:
-    apps.jit.si/signalling-revision: 5af331a49203b0f7-2784b99e86c99352
+    apps.jit.si/signalling-revision: 5af331a49203b0f7-6db92a5d4c86b5e9
   labels:
     app.kubernetes.io/component: jicofo
     app.kubernetes.io/instance: jitsi-sample-0
@@ -723,7 +700,7 @@ spec:
         app.kubernetes.io/part-of: jitsi
         apps.jit.si/jitsi: jitsi-sample
         apps.jit.si/shard: jitsi-sample-0
-        apps.jit.si/signalling: 5af331a49203b0f7-2784b99e86c99352
+        apps.jit.si/signalling: 5af331a49203b0f7-6db92a5d4c86b5e9
     spec:
       affinity:
         podAffinity:
@@ -743,7 +720,7 @@ spec:
                 - key: apps.jit.si/signalling
                   operator: In
                   values:
-                  - 5af331a49203b0f7-2784b99e86c99352
+                  - 5af331a49203b0f7-6db92a5d4c86b5e9
               topologyKey: kubernetes.io/hostname
             weight: 100
         podAntiAffinity:
@@ -792,7 +769,7 @@ spec:
                 - key: apps.jit.si/signalling
                   operator: In
                   values:
-                  - 5af331a49203b0f7-2784b99e86c99352
+                  - 5af331a49203b0f7-6db92a5d4c86b5e9
               topologyKey: kubernetes.io/hostname
             weight: 10
           - podAffinityTerm:
@@ -809,7 +786,7 @@ spec:
                 - key: apps.jit.si/signalling
                   operator: In
                   values:
-                  - 5af331a49203b0f7-2784b99e86c99352
+                  - 5af331a49203b0f7-6db92a5d4c86b5e9
               topologyKey: topology.kubernetes.io/zone
             weight: 5
       automountServiceAccountToken: false
@@ -944,7 +921,7 @@ spec:
         app.kubernetes.io/part-of: jitsi
         apps.jit.si/jitsi: jitsi-sample
         apps.jit.si/shard: jitsi-sample-0
-        apps.jit.si/signalling: 5af331a49203b0f7-2784b99e86c99352
+        apps.jit.si/signalling: 5af331a49203b0f7-6db92a5d4c86b5e9
     spec:
       affinity:
         podAffinity:
@@ -964,7 +941,7 @@ spec:
                 - key: apps.jit.si/signalling
                   operator: In
                   values:
-                  - 5af331a49203b0f7-2784b99e86c99352
+                  - 5af331a49203b0f7-6db92a5d4c86b5e9
               topologyKey: kubernetes.io/hostname
             weight: 100
         podAntiAffinity:
@@ -1013,7 +990,7 @@ spec:
                 - key: apps.jit.si/signalling
                   operator: In
                   values:
-                  - 5af331a49203b0f7-2784b99e86c99352
+                  - 5af331a49203b0f7-6db92a5d4c86b5e9
               topologyKey: kubernetes.io/hostname
             weight: 10
           - podAffinityTerm:
@@ -1030,7 +1007,7 @@ spec:
                 - key: apps.jit.si/signalling
                   operator: In
                   values:
-                  - 5af331a49203b0f7-2784b99e86c99352
+                  - 5af331a49203b0f7-6db92a5d4c86b5e9
               topologyKey: topology.kubernetes.io/zone
             weight: 5
       automountServiceAccountToken: false
@@ -2796,8 +2773,7 @@ metadata:
 spec:
   ingress:
   - from:
-    - namespaceSelector: {}
-      podSelector:
+    - podSelector:
         matchLabels:
           app.kubernetes.io/component: controller
           app.kubernetes.io/name: roompin
@@ -2834,8 +2810,7 @@ metadata:
 spec:
   ingress:
   - from:
-    - namespaceSelector: {}
-      podSelector:
+    - podSelector:
         matchLabels:
           app.kubernetes.io/component: controller
           app.kubernetes.io/name: roompin
@@ -2878,8 +2853,7 @@ spec:
   - ports:
     - protocol: UDP
   - from:
-    - namespaceSelector: {}
-      podSelector:
+    - podSelector:
         matchLabels:
           app.kubernetes.io/component: controller
           app.kubernetes.io/name: roompin
@@ -3011,8 +2985,7 @@ spec:
     - port: 7946
       protocol: TCP
   - from:
-    - namespaceSelector: {}
-      podSelector:
+    - podSelector:
         matchLabels:
           app.kubernetes.io/component: controller
           app.kubernetes.io/name: roompin
@@ -3488,7 +3461,7 @@ spec:
             - key: apps.jit.si/signalling
               operator: In
               values:
-              - 5af331a49203b0f7-2784b99e86c99352
+              - 5af331a49203b0f7-6db92a5d4c86b5e9
           topologyKey: kubernetes.io/hostname
         weight: 20
     podAntiAffinity:
@@ -3733,7 +3706,7 @@ spec:
             - key: apps.jit.si/signalling
               operator: In
               values:
-              - 5af331a49203b0f7-2784b99e86c99352
+              - 5af331a49203b0f7-6db92a5d4c86b5e9
           topologyKey: kubernetes.io/hostname
         weight: 20
     podAntiAffinity:
@@ -4390,7 +4363,7 @@ apiVersion: apps/v1
 kind: StatefulSet
 metadata:
   annotations:
-    apps.jit.si/signalling-revision: 5af331a49203b0f7-2784b99e86c99352
+    apps.jit.si/signalling-revision: 5af331a49203b0f7-6db92a5d4c86b5e9
   labels:
     app.kubernetes.io/component: prosody
     app.kubernetes.io/instance: jitsi-sample-0
@@ -4419,7 +4392,7 @@ spec:
     metadata:
       annotations:
         apps.jit.si/env-checksum: 29b749e20ec657bb
-        apps.jit.si/module-checksum: a1a8fc9b018da301
+        apps.jit.si/module-checksum: 45acf81b38cafb65
         cluster-autoscaler.kubernetes.io/safe-to-evict: "false"
         karpenter.sh/do-not-disrupt: "true"
       labels:
@@ -4430,7 +4403,7 @@ spec:
         app.kubernetes.io/part-of: jitsi
         apps.jit.si/jitsi: jitsi-sample
         apps.jit.si/shard: jitsi-sample-0
-        apps.jit.si/signalling: 5af331a49203b0f7-2784b99e86c99352
+        apps.jit.si/signalling: 5af331a49203b0f7-6db92a5d4c86b5e9
     spec:
       affinity:
         podAffinity:
@@ -4450,7 +4423,7 @@ spec:
                 - key: apps.jit.si/signalling
                   operator: In
                   values:
-                  - 5af331a49203b0f7-2784b99e86c99352
+                  - 5af331a49203b0f7-6db92a5d4c86b5e9
               topologyKey: kubernetes.io/hostname
             weight: 100
         podAntiAffinity:
@@ -4499,7 +4472,7 @@ spec:
                 - key: apps.jit.si/signalling
                   operator: In
                   values:
-                  - 5af331a49203b0f7-2784b99e86c99352
+                  - 5af331a49203b0f7-6db92a5d4c86b5e9
               topologyKey: kubernetes.io/hostname
             weight: 10
           - podAffinityTerm:
@@ -4516,7 +4489,7 @@ spec:
                 - key: apps.jit.si/signalling
                   operator: In
                   values:
-                  - 5af331a49203b0f7-2784b99e86c99352
+                  - 5af331a49203b0f7-6db92a5d4c86b5e9
               topologyKey: topology.kubernetes.io/zone
             weight: 5
       automountServiceAccountToken: false
@@ -4668,7 +4641,9 @@ spec:
   template:
     metadata:
       annotations:
-        apps.jit.si/config-checksum: 2b1964e4378bb140
+        apps.jit.si/config-checksum: 36b9140fb7b9509d
+        apps.jit.si/room-key: generated
+        apps.jit.si/token-checksum: 7d03
         cluster-autoscaler.kubernetes.io/safe-to-evict-local-volumes: data
       labels:
         app.kubernetes.io/component: proxy

@@ -232,7 +232,7 @@ impl World {
             match shard.pods {
                 Pods::Starting if shard.lacks_capacity && !self.has_capacity() => {}
                 Pods::Starting | Pods::Restarting if shard.template != Template::Broken => {
-                    steps.push(Step::Start(ordinal))
+                    steps.push(Step::Start(ordinal));
                 }
                 Pods::Failing => steps.extend([Pods::Up, Pods::Lost].map(|pods| Step::SetPods(ordinal, pods))),
                 _ => {}
