@@ -55,7 +55,7 @@ pub struct OutsideServiceSpec {
 
     /// Whether a `LoadBalancer` Service also gets node ports, which `from` does not protect. Set this field to true
     /// only if your load balancer forwards traffic to node ports, and admit only the load balancer to them in your
-    /// firewall. If unset, a new Service gets none, and an existing one keeps its setting.
+    /// firewall. If the field is unset, an existing Service keeps its setting. Defaults to false.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub allocate_load_balancer_node_ports: Option<bool>,
 

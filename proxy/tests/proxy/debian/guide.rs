@@ -178,7 +178,9 @@ async fn proxy_obtains_and_renews_its_certificate_during_conferences() {
         // The second shard also stands in for the shard of the second Jitsi.
         second.run("ip address add 10.0.0.13/24 dev eth0").await;
         configure(&proxy, &["routes"]).await;
-        proxy.run(&format!("{}\nsystemctl reload roompin-proxy", blocks("second instance"))).await;
+        // That shard serves no meetings for the second domain.
+        let commands = blocks("second instance").replace("jitsi: { domain: meet.example.net }\n", "");
+        proxy.run(&format!("{commands}\nsystemctl reload roompin-proxy")).await;
         let get = "curl --silent --include --insecure https://localhost/a --header Host:";
         let page = proxy.run(&format!("{get}meet.example.net")).await;
         assert!(page.contains("shard-3") && page.contains("Jitsi Meet on shard-2"), "{page}");
