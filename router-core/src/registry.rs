@@ -45,7 +45,7 @@ pub use self::{
     logins::Logins,
     names::MAX_SHARD_NAMES,
     overrides::ShardOverride,
-    sources::{Binding, Bindings, NameConflict, PREVIOUS_PROCESS},
+    sources::{Binding, Bindings, FIXED_SOURCE, Lookups, NameConflict, PREVIOUS_PROCESS},
 };
 pub use crate::shard_set::Votes;
 

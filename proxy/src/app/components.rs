@@ -100,7 +100,7 @@ pub(super) fn watch_shards(
     let events = updates::awaiting_discovery(events, updates);
     updates.publish(&base.router.set_last_resort(extensions.fail_over_to_drained));
     let annotate = updates::apply_annotations(updates, base.clock);
-    base.router.set_lookups(discovery::lookup_names(&config.shards));
+    base.router.set_lookups(discovery::lookups(&config.shards));
     let discovery = Discovery::spawn_with(&config.shards, inputs.clone(), events, annotate);
     let health_events = updates::probe_events(&base.router, &base.metrics);
 

@@ -17,7 +17,7 @@ use proxy_media::MediaRouter;
 use proxy_routing::{
     replicas::{ClusterHandle, mesh::Keys},
     shards::{
-        discovery::{DiscoveryHandle, lookup_names, source_names},
+        discovery::{DiscoveryHandle, lookups, source_names},
         probe::ProberHandle,
         updates::{ShardUpdates, registry_settings},
     },
@@ -236,7 +236,7 @@ impl Reloader {
         if new.shards.is_empty() {
             self.shared.readiness.set_needs_shard(false);
         }
-        self.shared.routing.router.set_lookups(lookup_names(&new.shards));
+        self.shared.routing.router.set_lookups(lookups(&new.shards));
         self.discovery.replace(&new.shards).await;
         let [before, after] = [&self.config, &new].map(|config| source_names(&config.shards).collect::<BTreeSet<_>>());
         for removed in before.difference(&after) {

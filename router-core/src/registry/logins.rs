@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 use super::{Registry, ShardEvent};
 use crate::{
     shard::ShardName,
-    shard_set::{Protection, ProtectionRange, Stricter},
+    shard_set::{Protection, ProtectionRange, Shard, Stricter},
 };
 
 /// The protection that the configuration demands, and that of each shard whose login is known.
@@ -37,7 +37,11 @@ impl Registry {
         let weakest = shards.values().map(|range| range.possible).min().unwrap_or_default();
 
         let is_in_service = |name: &ShardName| {
-            self.entries.get(name).is_some_and(|entry| !self.effective_shard(name, entry).is_withdrawn())
+            let Some(entry) = self.entries.get(name) else { return false };
+            let shard = self.effective_shard(name, entry);
+
+            // A failure can also take a shard out of DNS, so it counts for as long as it is expected to return.
+            !Shard { present: shard.present || self.sources.is_bound(name), ..shard }.is_withdrawn()
         };
         let candidates = shards.iter().filter(|(name, range)| range.proven > weakest && is_in_service(name));
         let strictest = candidates.max_by_key(|(_, range)| range.proven);
@@ -102,6 +106,19 @@ mod tests {
         ] {
             assert_eq!(states(&registry(floor, a, b)), expected, "{floor:?}, {a:?}, {b:?}");
         }
+    }
+
+    #[test]
+    fn stricter_shard_counts_during_its_hold_down() {
+        let mut registry = registry(Open, [Open; 2], [NoGuests; 2]);
+        let (shards, hold_down) =
+            (vec![ShardSpec::new(name("a"), ([192, 0, 2, 1], 80).into())], Duration::from_secs(30));
+
+        registry.handle(ShardInput::Discovered { source: "test".into(), shards, hold_down }, NOW);
+        assert_eq!(states(&registry)[0], Draining);
+
+        registry.handle(ShardInput::Tick, NOW + 10 * hold_down);
+        assert_eq!(states(&registry)[0], Ready);
     }
 
     #[test]

@@ -19,6 +19,8 @@ use crate::{
     time::Timestamp,
 };
 
+/// Name of the source that lists the static addresses.
+pub const FIXED_SOURCE: &str = "static";
 /// Name of the source that lists the shards which the previous process used. It binds no name.
 pub const PREVIOUS_PROCESS: &str = "the previous process";
 
@@ -36,6 +38,9 @@ pub struct Binding {
 /// Bindings by shard name.
 pub type Bindings = BTreeMap<ShardName, Binding>;
 
+/// The sources that look their shards up, each with its shard if it can list only that one.
+pub type Lookups = BTreeMap<Arc<str>, Option<ShardName>>;
+
 /// A shard that is not used, because its name is bound to another source.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct NameConflict {
@@ -52,7 +57,7 @@ pub struct NameConflict {
 pub(super) struct Sources {
     /// The configured sources that look their shards up. Their lists can be late or incomplete, so they keep a name
     /// while they do not list it.
-    lookups: BTreeSet<Arc<str>>,
+    lookups: Lookups,
     /// The last list of each source that has responded.
     pub(super) lists: BTreeMap<Arc<str>, Vec<ShardSpec>>,
     /// The content of `lists`, by name and source.
@@ -67,7 +72,7 @@ pub(super) struct Sources {
 impl Sources {
     /// Returns whether a list would change nothing. The first response to a lookup counts even if it is empty.
     pub(super) fn is_repeated(&self, source: &str, shards: &[ShardSpec]) -> bool {
-        self.lists.get(source).map_or(shards.is_empty() && !self.lookups.contains(source), |list| list == shards)
+        self.lists.get(source).map_or(shards.is_empty() && !self.lookups.contains_key(source), |list| list == shards)
     }
 
     pub(super) fn has_refused(&self) -> bool {
@@ -78,20 +83,33 @@ impl Sources {
         self.listings.get(name).into_iter().flatten()
     }
 
+    /// Returns the sources that may come to list a name. On another replica, a source's name can stand for another shard.
+    fn lookups_for<'a>(&'a self, name: &ShardName) -> impl Iterator<Item = &'a Arc<str>> {
+        self.lookups
+            .iter()
+            .filter(move |(_, only)| only.as_ref().is_none_or(|only| only == name))
+            .map(|(source, _)| source)
+    }
+
+    pub(super) fn is_bound(&self, name: &ShardName) -> bool {
+        self.own.contains_key(name)
+    }
+
     /// Returns the local source to which a binding refers, if there is one.
     fn resolve(&self, name: &ShardName, binding: &Binding) -> Option<&Arc<str>> {
         let named = binding.source.as_deref();
         let by_name = self.listings(name).find(|(source, _)| Some(&***source) == named);
         let by_address = || self.listings(name).find(|(_, spec)| spec.addresses.contains(&binding.address));
+        let awaited = || self.lookups_for(name).find(|source| Some(&***source) == named);
 
-        by_name.or_else(by_address).map(|(source, _)| source).or_else(|| self.lookups.get(named?))
+        by_name.or_else(by_address).map(|(source, _)| source).or_else(awaited)
     }
 
     /// Returns this replica's binding of a name with its source. A source that is unknown may be any that has not
     /// responded yet.
     fn own_binding(&self, name: &ShardName) -> Option<(&Binding, &Arc<str>)> {
         let binding = self.own.get(name)?;
-        let silent = || self.lookups.iter().find(|it| binding.source.is_none() && !self.lists.contains_key(*it));
+        let silent = || self.lookups_for(name).find(|it| binding.source.is_none() && !self.lists.contains_key(*it));
         Some((binding, self.resolve(name, binding).or_else(silent)?))
     }
 
@@ -113,8 +131,8 @@ fn overlap(first: &[SocketAddr], second: &[SocketAddr]) -> bool {
 
 impl Registry {
     /// Sets the configured sources that look their shards up, as opposed to static lists.
-    pub(crate) fn set_lookups(&mut self, lookups: BTreeSet<Arc<str>>) {
-        self.sources.lists.retain(|source, list| !list.is_empty() || lookups.contains(source));
+    pub(crate) fn set_lookups(&mut self, lookups: Lookups) {
+        self.sources.lists.retain(|source, list| !list.is_empty() || lookups.contains_key(source));
         self.sources.lookups = lookups;
     }
 

@@ -1,10 +1,8 @@
 //! Access to the bindings of shard names to discovery sources.
 
-use std::{collections::BTreeSet, sync::Arc};
-
 use super::Router;
 use crate::{
-    registry::{Binding, Bindings, NameConflict, ShardEvent},
+    registry::{Binding, Bindings, Lookups, NameConflict, ShardEvent},
     shard::ShardName,
     time::Timestamp,
 };
@@ -12,7 +10,7 @@ use crate::{
 impl Router {
     /// Sets the configured sources that look their shards up. Such a source keeps a name while it fails, and during the
     /// shard's hold-down and calls.
-    pub fn set_lookups(&self, sources: BTreeSet<Arc<str>>) {
+    pub fn set_lookups(&self, sources: Lookups) {
         self.registry().set_lookups(sources);
     }
 

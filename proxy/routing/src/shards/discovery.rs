@@ -26,6 +26,7 @@ pub use error::DiscoveryError;
 pub use problems::ProblemLog;
 use proxy_base::liveness::TASKS;
 use proxy_config::{DnsRecord, DnsSource, KubernetesSource, Shards, SourceKind};
+pub use router_core::registry::FIXED_SOURCE;
 use router_core::{
     registry::ShardInput,
     shard::{ShardName, ShardSpec},
@@ -39,9 +40,6 @@ use tokio::{
 /// Minimum time for which the shards of a source are kept after a reload removes it, so that new sources can take them
 /// over.
 const MIN_HANDOVER_DELAY: Duration = Duration::from_secs(5);
-
-/// Source name of the static shards. A static shard with host names has a separate source, named `static:SHARD`.
-pub const FIXED_SOURCE: &str = "static";
 
 /// Result of a discovery attempt, for metrics and readiness.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -297,9 +295,14 @@ pub fn source_names(config: &Shards) -> impl Iterator<Item = Arc<str>> {
     sources(config).into_iter().map(|(name, _)| name)
 }
 
-/// Returns the names of the sources that look their shards up, which are all but the list of static addresses.
-pub fn lookup_names(config: &Shards) -> BTreeSet<Arc<str>> {
-    source_names(config).filter(|name| &**name != FIXED_SOURCE).collect()
+/// Returns the sources that look their shards up, which are all but the list of static addresses.
+pub fn lookups(config: &Shards) -> router_core::registry::Lookups {
+    let lookup = |(name, source)| match source {
+        Source::Fixed(_) => None,
+        Source::Dns(DnsSource { record: DnsRecord::Host { shard, .. }, .. }) => Some((name, Some(shard))),
+        Source::StaticHosts(_) | Source::Dns(_) | Source::Kubernetes(_) => Some((name, None)),
+    };
+    sources(config).into_iter().filter_map(lookup).collect()
 }
 
 /// Configuration of one source.

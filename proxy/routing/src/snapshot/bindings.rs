@@ -3,10 +3,9 @@
 
 use std::{fs, io, path::Path};
 
-use router_core::registry::Bindings;
+use router_core::registry::{Bindings, FIXED_SOURCE};
 
 use super::file;
-use crate::shards::discovery::FIXED_SOURCE;
 
 const SUFFIX: &str = "sources";
 

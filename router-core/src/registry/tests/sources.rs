@@ -4,7 +4,7 @@ use super::*;
 
 fn replica(now: u64) -> Fixture {
     let mut fixture = Fixture { now, ..Fixture::new() };
-    fixture.registry.set_lookups(["old".into(), "new".into()].into());
+    fixture.registry.set_lookups([("old".into(), None), ("new".into(), None)].into());
     fixture
 }
 
@@ -114,4 +114,20 @@ fn sources_that_list_the_same_server_stand_in_for_each_other() {
     assert_eq!(fixture.registry.name_conflicts(), []);
     assert_eq!(fixture.list("old", &[]), []);
     assert!(fixture.shard("a").present);
+}
+
+/// Two Compose hosts find their own shard under the same host name, and list the other one's by its address.
+#[test]
+fn source_for_one_shard_holds_no_other_name() {
+    let host = |now, own: &str, other: &str| {
+        let mut fixture = Fixture { now, ..Fixture::new() };
+        fixture.registry.set_lookups([("web".into(), Some(name(own)))].into());
+        fixture.list("web", &[spec(own, 1)]);
+        fixture.list("static", &[spec(other, 2)]);
+        fixture
+    };
+    let (first, mut second) = (host(1000, "a", "b"), host(2000, "b", "a"));
+
+    assert_eq!(receive(&mut second, first.registry.bindings()), []);
+    assert_eq!((port(&second), second.registry.name_conflicts()), (Some(2), Vec::new()));
 }
