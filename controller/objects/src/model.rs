@@ -226,6 +226,11 @@ pub struct ShardModel {
 }
 
 impl ShardModel {
+    /// Returns the pods without which the shard hosts no meeting.
+    pub fn essential_pods(&self) -> [&PodModel; 4] {
+        [&self.web.pod, &self.prosody, &self.jicofo, &self.bridges.pod]
+    }
+
     /// Returns whether the bridges receive media through routers, from all participants or only from TURN clients.
     pub(crate) fn uses_routers(&self) -> bool {
         self.bridges.exposure == ExposureType::Router || self.turn_server.is_some()

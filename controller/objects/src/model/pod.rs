@@ -47,3 +47,11 @@ pub struct PodModel {
     /// Image pull secrets.
     pub pull_secrets: Vec<LocalObjectReference>,
 }
+
+impl PodModel {
+    /// Returns whether a pod has the same image as another one, and fits on the same nodes.
+    pub fn starts_like(&self, other: &Self) -> bool {
+        (&self.image, &self.resources, &self.node_selector, &self.affinity, &self.tolerations)
+            == (&other.image, &other.resources, &other.node_selector, &other.affinity, &other.tolerations)
+    }
+}

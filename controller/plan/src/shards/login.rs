@@ -25,8 +25,10 @@ impl<'a> Selection<'a> {
             return None;
         }
 
-        // A cordoned node would not take the restarted pods, and a lost shard may never run them.
-        let old = self.interim.iter().copied().filter(|old| old.announced && old.has_changed_login && !old.cordoned);
+        // A cordoned node would not take the restarted pods, other pods may not start, and a lost shard may never run
+        // them.
+        let can_restart = |old: &&Observed| old.announced && !old.cordoned && !old.has_other_pods;
+        let old = self.interim.iter().copied().filter(can_restart).filter(|old| old.has_changed_login);
         old.min_by_key(|old| (old.health == Health::Lost, old.health.works(), old.load.is_none(), old.load))
     }
 

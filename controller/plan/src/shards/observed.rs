@@ -92,6 +92,8 @@ pub struct Observed {
     /// Whether the login settings themselves have changed, whereas `has_outdated_login` covers every change that might
     /// affect them. Such a shard drains as soon as any shard with the new login serves.
     pub has_changed_login: bool,
+    /// Whether the current spec has other images, requests or nodes for the essential pods, so that they may not start.
+    pub has_other_pods: bool,
     /// Whether the shard is outdated, and a copy of its spec would also differ from the Jitsi's current template.
     pub can_be_copied: bool,
     /// Whether the proxies refuse to send rooms to the shard, although its components are ready.
@@ -273,6 +275,7 @@ impl From<Shard> for Observed {
         Self {
             has_outdated_login: !shard.current,
             has_changed_login: false,
+            has_other_pods: false,
             can_be_copied: false,
             is_refused: false,
             is_copy: false,

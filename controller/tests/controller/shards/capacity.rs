@@ -215,6 +215,24 @@ async fn spare_of_another_shard_gives_way_to_a_bridge_within_a_quota() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn new_login_restarts_no_shard_with_pods_that_fit_nowhere() {
+    let kit = start_with_nodes(&["4Gi"]).await;
+    kit.api().post("v1/secrets", &json!({"metadata": {"name": "jwt"}, "stringData": {"key": "new"}})).await.ok();
+    kit.create_jitsi(json!({"shards": 1, "jvb": {"exposure": "podIP"}})).await;
+    kit.wait_ready(1).await;
+    kit.set_conferences(OLD, 1);
+    tokio::time::sleep(MINUTE).await;
+
+    let jwt = json!({"appId": "meet", "secret": {"name": "jwt", "key": "key"}});
+    let prosody = json!({"resources": {"requests": {"memory": "400Gi"}}});
+    kit.patch_sample(json!({"spec": {"jwt": jwt, "prosody": prosody}})).await;
+    kit.wait_for_condition("OutdatedLogin", "True", "").await;
+    tokio::time::sleep(2 * MINUTE).await;
+
+    assert!(kit.shards().get(OLD).await.unwrap().spec.template.jwt.is_none());
+}
+
+#[tokio::test(start_paused = true)]
 async fn new_login_does_not_wait_for_capacity() {
     for (shards, memory) in [(1, "4Gi"), (2, "8Gi")] {
         let kit = start_with_nodes(&[memory]).await;

@@ -69,6 +69,8 @@ impl JitsiReconciler<'_> {
             observed.can_be_copied = !observed.current && (has_other_signalling || has_other_web_image);
             observed.has_changed_login =
                 !observed.current && build::login::settings(&old) != build::login::settings(&new);
+            observed.has_other_pods =
+                old.essential_pods().iter().zip(new.essential_pods()).any(|(old, new)| !old.starts_like(new));
         }
 
         let may_have_changed_login = !observed.current && login::inputs(actual) != login::inputs(desired);
