@@ -31,7 +31,12 @@ pub(super) fn check(facts: &Facts<'_>, found: &mut Vec<Finding>) {
     check_calls(process, found);
     found.extend(check_connections(process).map(|finding| finding.if_it_lasts(RECURRENCE_DELAY)));
     found.extend(process.failing_tls.iter().map(joins::finding));
-    found.extend(process.certificates.iter().flat_map(|certificate| check_certificate(certificate, process.now_ms)));
+    found.extend(
+        process
+            .certificates
+            .iter()
+            .flat_map(|certificate| check_certificate(certificate, &process.certificates, process.now_ms)),
+    );
 
     if let Some(why) = &process.not_ready {
         let cure = "Load balancers avoid this replica. Unless it is starting or stopping, remove the cause.";
@@ -205,8 +210,22 @@ pub(super) fn describe_expiry(remaining_ms: i64) -> String {
     }
 }
 
-fn check_certificate(certificate: &CertificateRow, now_ms: i64) -> impl Iterator<Item = Finding> {
+/// Returns whether a valid certificate is served for a name, as a file is until ACME has issued its first certificate.
+fn is_served(name: &str, all: &[CertificateRow], now_ms: i64) -> bool {
+    let wildcard = name.split_once('.').map(|(_, parent)| format!("*.{parent}"));
+    let valid = all.iter().filter(|certificate| certificate.expires_ms > Some(now_ms));
+
+    valid.flat_map(|certificate| &certificate.names).any(|own| own == name || Some(own) == wildcard.as_ref())
+}
+
+fn check_certificate(
+    certificate: &CertificateRow,
+    all: &[CertificateRow],
+    now_ms: i64,
+) -> impl Iterator<Item = Finding> {
+    let names = &certificate.names;
     let expiry = match certificate.expires_ms {
+        None if !names.is_empty() && names.iter().all(|name| is_served(name, all, now_ms)) => None,
         None => Some((Critical, "the certificate is not available".into())),
         Some(expires) if expires <= now_ms => Some((Critical, "the certificate has expired".into())),
         Some(expires) if certificate.expiring_ms.is_some_and(|from| now_ms > from) => {
@@ -249,5 +268,22 @@ mod tests {
         let summaries =
             [0, 120, 180].map(|seconds| evaluator.evaluate(&facts, start + Duration::from_secs(seconds)).summary);
         assert_eq!(summaries, ["Healthy", "Healthy", "3 critical problems"]);
+    }
+
+    #[test]
+    fn unissued_certificate_is_critical_only_if_no_other_is_valid_for_its_name() {
+        let row = |name: &str, expires_ms| CertificateRow {
+            names: vec![name.into()],
+            file: String::new(),
+            expires_ms,
+            expiring_ms: None,
+            lacks_intermediate: false,
+            error: None,
+        };
+
+        for (name, expires_ms, findings) in [("a.test", 9, 0), ("*.test", 9, 0), ("b.test", 9, 1), ("a.test", 1, 1)] {
+            let all = [row("a.test", None), row(name, Some(expires_ms))];
+            assert_eq!(check_certificate(&all[0], &all, 5).count(), findings, "{name} until {expires_ms}");
+        }
     }
 }
