@@ -4353,7 +4353,7 @@ spec:
                         description: |-
                           Whether a `LoadBalancer` Service also gets node ports, which `from` does not protect. Set this field to true
                           only if your load balancer forwards traffic to node ports, and admit only the load balancer to them in your
-                          firewall. If unset, a new Service gets none, and an existing one keeps its setting.
+                          firewall. If the field is unset, an existing Service keeps its setting. Defaults to false.
                         nullable: true
                         type: boolean
                       annotations:
@@ -11927,7 +11927,7 @@ spec:
                         description: |-
                           Whether a `LoadBalancer` Service also gets node ports, which `from` does not protect. Set this field to true
                           only if your load balancer forwards traffic to node ports, and admit only the load balancer to them in your
-                          firewall. If unset, a new Service gets none, and an existing one keeps its setting.
+                          firewall. If the field is unset, an existing Service keeps its setting. Defaults to false.
                         nullable: true
                         type: boolean
                       annotations:

@@ -5,7 +5,6 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde_json::{Map, Value, json};
 
 use crate::{
-    recordings,
     report::{OVERRIDDEN, Origin, Report, Verdict},
     rules::{COMPONENTS, REGISTERED_USERS},
     setting::path,
@@ -273,12 +272,11 @@ impl Draft {
         }
     }
 
-    pub(crate) fn finish(mut self) -> Imported {
+    pub(crate) fn finish(mut self, claim: Option<Value>) -> Imported {
         self.default_domain();
         self.disabled_login();
         self.accounts();
 
-        let claim = recordings::keep_on_volume(&mut self);
         let lacks_values = self.variables.values().any(|(content, _)| matches!(content, Content::Missing));
         let secrets = self.environment();
         let metadata = json!({"name": self.object_name()});

@@ -51,7 +51,8 @@ pub(crate) fn translate(input: &Input, name: &str, rejected: &Rejected) -> Impor
     }
 
     version::choose(&mut draft);
-    draft.finish()
+    let claim = crate::recordings::keep_on_volume(&mut draft);
+    draft.finish(claim)
 }
 
 /// Returns the action for a setting that no rule matches, and the number of leading keys of `path` that name the

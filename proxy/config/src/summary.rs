@@ -32,7 +32,7 @@ impl Display for Summary<'_> {
 
         let admin = &config.admin;
         let writes = match &admin.token_file {
-            Some(path) => format!("need the token in {}", path.display()),
+            Some(path) => format!("and other machines need the token in {}", path.display()),
             None => "are open to all local users".into(),
         };
         writeln!(f, "  admin    {}; writes {writes}", admin.address)?;

@@ -161,6 +161,9 @@ fn convert(args: &Import, out: &mut impl Write, err: &mut impl Write) -> Result<
     }
 
     let _ = write!(err, "{key_notes}");
+    if !keys.contains(&Key::Room) {
+        let _ = writeln!(err, "{}", next_steps::BUILT_IN_ROOM_KEY);
+    }
     let _ = writeln!(err, "{}", next_steps::surviving_meetings(domain.as_deref()));
     if is_closed {
         let _ = writeln!(err, "warning: {}", next_steps::closed());

@@ -16,6 +16,10 @@ pub(crate) fn copy_keys(written: &Written) -> String {
     keys.map(note).collect()
 }
 
+/// The note for a result without a room key.
+pub(crate) const BUILT_IN_ROOM_KEY: &str =
+    "note: this machine has pins or a mesh key without a room key, so the result keeps the built-in room key.";
+
 /// Explains how to create the keys of a result that was printed.
 pub(crate) fn create_keys(keys: &[Key]) -> String {
     let note = |key: &Key| {

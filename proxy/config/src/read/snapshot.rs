@@ -27,7 +27,7 @@ pub(super) fn read(root: &mut Section<'_>, has_shards: bool) -> Option<Snapshot>
             let is_needed = has_shards && root.context.file.is_file();
             let path = match systemd_default(root, "snapshot", "STATE_DIRECTORY") {
                 Some(directory) => directory.join(FILE_NAME),
-                None => default_paths(root.context.file).into_iter().find(|path| is_needed && can_create(path))?,
+                None => choose(default_paths(root.context.file)).filter(|_| is_needed)?,
             };
             return Some(Snapshot { path, interval: defaults::SNAPSHOT_INTERVAL });
         }
@@ -57,6 +57,11 @@ pub(crate) fn default_paths(config_file: &Path) -> [PathBuf; 2] {
     if is_in_etc { [system, beside] } else { [beside, system] }
 }
 
+/// Returns the first writable place, and prefers one that has a snapshot.
+fn choose(paths: [PathBuf; 2]) -> Option<PathBuf> {
+    paths.into_iter().filter(|path| can_create(path)).min_by_key(|path| !path.exists())
+}
+
 /// Returns whether this process can create the file. Root keeps out of the service's directory, because the service
 /// does not start if it cannot read its snapshot.
 fn can_create(file: &Path) -> bool {
@@ -71,6 +76,17 @@ fn can_create(file: &Path) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn existing_snapshot_stays_in_use() {
+        let directory = tempfile::tempdir().unwrap();
+        let [missing, first, second] = ["missing/pins", "first", "second"].map(|name| directory.path().join(name));
+        assert_eq!(choose([missing, first.clone()]), Some(first.clone()));
+        assert_eq!(choose([first.clone(), second.clone()]), Some(first.clone()));
+
+        std::fs::write(&second, "").unwrap();
+        assert_eq!(choose([first, second.clone()]), Some(second));
+    }
 
     #[test]
     fn state_stays_out_of_etc_and_each_configuration_has_its_own_snapshot() {

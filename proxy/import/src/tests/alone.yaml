@@ -44,7 +44,7 @@ probes:
 # 7: carried over: default-server weight 7
 #      the options of the servers that follow
 # 10: carried over: peer one 10.0.0.5:1024
-#      haproxy.peers, and cluster.peers (commented out): replicas share pins over their own protocol
+#      haproxy.peers, and cluster.peers: replicas share pins over their own protocol
 # 13: carried over: default-server inter 5s fall 4 rise 1 agent-check agent-port 6060 agent-inter 3s
 #      the options of the servers that follow
 # 14: carried over: option httpchk GET /about/health

@@ -129,7 +129,7 @@ log:
 # 46: carried over: server oidc 10.0.0.7:443 ssl verify none sni str(id.example.org) send-proxy
 #      routes[].to
 # 49: carried over: peer haproxy 127.0.0.1:1024
-#      haproxy.peers, and cluster.peers (commented out): replicas share pins over their own protocol
+#      haproxy.peers, and cluster.peers: replicas share pins over their own protocol
 # 52: not needed: balance url_param room
 #      new rooms are placed on ready shards by a hash of their name, up to 1.25 times the mean load
 # 53: carried over: stick-table type string len 128 size 10k expire 10m peers local

@@ -82,9 +82,9 @@ haproxy:
 # 32: not needed: stats refresh 10s
 #      this line applies only to HAProxy's statistics
 # 35: carried over: peer "${HOSTNAME}" "${MY_POD_IP}:1024"
-#      haproxy.peers, and cluster.peers (commented out): replicas share pins over their own protocol
+#      haproxy.peers, and cluster.peers: replicas share pins over their own protocol
 # 36: carried over: peer "${OTHER_HOSTNAME}" "${OTHER_IP}:1024"
-#      haproxy.peers, and cluster.peers (commented out): replicas share pins over their own protocol
+#      haproxy.peers, and cluster.peers: replicas share pins over their own protocol
 # 39: not needed: balance roundrobin
 #      new rooms are placed on ready shards by a hash of their name, up to 1.25 times the mean load
 # 40: not needed: option forwardfor

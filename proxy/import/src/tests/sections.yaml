@@ -33,7 +33,7 @@ haproxy:
 # 10: carried over: use_backend b if { path_beg / }
 #      routes
 # 13: carried over: peer one 10.0.0.5:1024
-#      haproxy.peers, and cluster.peers (commented out): replicas share pins over their own protocol
+#      haproxy.peers, and cluster.peers: replicas share pins over their own protocol
 # 14: carried over: peer roompin-2 10.0.0.22:1025
 #      haproxy.listen, where HAProxy connects to this replica
 # 15: carried over: table t type string len 128 size 1k expire 2h

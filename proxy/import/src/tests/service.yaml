@@ -94,9 +94,9 @@ haproxy:
 # 21: carried over: timeout tunnel 1h
 #      tunnels.idle
 # 24: carried over: peer haproxy-a 10.71.1.10:1024
-#      haproxy.peers, and cluster.peers (commented out): replicas share pins over their own protocol
+#      haproxy.peers, and cluster.peers: replicas share pins over their own protocol
 # 25: carried over: peer haproxy-b 10.71.2.10:1024
-#      haproxy.peers, and cluster.peers (commented out): replicas share pins over their own protocol
+#      haproxy.peers, and cluster.peers: replicas share pins over their own protocol
 # 28: carried over: bind *:8080
 #      listen
 # 29: carried over: monitor-uri /haproxy_health

@@ -74,14 +74,16 @@ fn peer(tokens: &mut Tokens<'_>, own_name: &str, draft: &mut Draft) -> Verdict {
     // stick table.
     if name.starts_with(REPLICA_PREFIX) {
         draft.replicas.push((name.to_owned(), address));
-        tokens.decide("this peer is Roompin: if it serves the same Jitsi, create the mesh key and uncomment cluster");
-        return carried("cluster.peers (commented out)");
+        tokens.decide(
+            "this peer is Roompin: give it the same keys, or remove it from cluster.peers if it serves another Jitsi",
+        );
+        return carried("cluster.peers");
     }
 
     let verdict = if address.is_empty() {
         carried("haproxy.peers, without an address: HAProxy opens the connection; fill in cluster.peers manually")
     } else {
-        carried("haproxy.peers, and cluster.peers (commented out): replicas share pins over their own protocol")
+        carried("haproxy.peers, and cluster.peers: replicas share pins over their own protocol")
     };
     draft.peers.push((name.to_owned(), address));
     verdict

@@ -177,7 +177,7 @@ impl Assessment {
     }
 
     /// Evidence that the shard is more open counts at once. Evidence that it is stricter counts only while its
-    /// WebSocket works, because a broken guest domain also keeps guests out.
+    /// WebSocket and its guest domain work, because a fault also keeps guests out.
     fn assess_protection(&mut self, health: Option<&Health>) {
         let Some(access) = self.access else { return };
 
@@ -186,7 +186,8 @@ impl Assessment {
             (_, false) => (Protection::NoGuests, Protection::NoGuests),
             _ => self.protection_from_guests(health),
         };
-        let proven = if self.websocket == Some(false) { Protection::Open } else { current };
+        let is_broken = self.websocket == Some(false) || self.seen.refuses_guests;
+        let proven = if is_broken { Protection::Open } else { current };
         self.protection = Some(ProtectionRange { proven, possible });
     }
 
@@ -400,6 +401,15 @@ mod tests {
             assert_eq!(shard.protection.unwrap().proven, expected, "{shard:?}");
             earlier = shard.protection;
         }
+    }
+
+    #[test]
+    fn guest_domain_that_refuses_guests_proves_no_protection() {
+        let access = Some(Access { login: Login::Password, guests: false });
+        let shard =
+            assess(None, None, Observation { access, refuses_guests: true, ..Observation::default() }, json!({}));
+
+        assert_eq!(shard.protection.unwrap().proven, Protection::Open);
     }
 
     #[test]

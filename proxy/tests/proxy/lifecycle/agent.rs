@@ -25,7 +25,11 @@ async fn agent_state_applies_until_the_agent_changes_it() {
 
     a.set_agent("drain");
     let shard = proxy.until_state("a", "draining").await;
-    assert_eq!((&shard["why"], &shard["health"]), (&"its agent reports drain".into(), &"ready".into()), "{shard}");
+    assert_eq!(
+        (&shard["why"], &shard["health"]),
+        (&"its agent reports drain; it is a last resort for the rooms of failed shards".into(), &"ready".into()),
+        "{shard}"
+    );
     assert_eq!(proxy.visit(on_a[0]).await, "a", "its rooms stay");
     for placed_on in proxy.visit_all(&rooms("new", 15)).await.values() {
         assert_eq!(placed_on, "b", "new rooms go to the other shard");

@@ -10,7 +10,11 @@ use tokio::{
 };
 
 use crate::support::{
-    TestProxy, Tunnel, cluster::TestCluster, fixed, proxy::client, stub, until, with_scheduling_delay,
+    TestProxy, Tunnel,
+    cluster::TestCluster,
+    fixed,
+    proxy::{client, rooms},
+    stub, until, with_scheduling_delay,
 };
 
 const NO_GRACE: &str = "probes: {grace: 0s}\n";
@@ -132,13 +136,12 @@ async fn replicas_agree_quickly_on_a_prosody_failure() {
     assert_eq!(tunnel.closed().await.0, Some(1012));
 }
 
-/// The web server returns 502 for the health check path from the start, as on a shard without BOSH.
 #[tokio::test]
-async fn shard_without_bosh_stays_ready() {
-    let a = stub("a").await;
+async fn shard_whose_prosody_is_down_when_the_proxy_starts_gets_no_rooms() {
+    let (a, b) = (stub("a").await, stub("b").await);
     a.set_prosody(false);
-    let proxy = TestProxy::start(&fixed([&a])).await;
-    proxy.metric_reaches("roompin_probe_results_total{probe=\"http\",result=\"failed\",shard=\"a\"}", 5.0).await;
-    assert_eq!(proxy.shard("a").await["state"], "ready");
-    assert_eq!(proxy.get("/config.js?room=a").await.shard.as_deref(), Some("a"));
+    let proxy = TestProxy::start(&fixed([&a, &b])).await;
+
+    proxy.until_state("a", "down").await;
+    assert!(proxy.visit_all(&rooms("room", 20)).await.values().all(|shard| shard == "b"));
 }

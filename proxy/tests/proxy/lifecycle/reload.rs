@@ -77,8 +77,8 @@ async fn invalid_file_changes_nothing_and_all_errors_are_logged() {
     let proxy = TestProxy::start(&fixed([&a])).await;
     let bad = format!("{}rooms: {{ttl: soon}}\nlog: {{level: debug, acess: all}}\n", fixed([&a, &b]));
     assert!(!proxy.reload(&bad).await);
-    proxy.until_logged(&["roompin.yaml:7:14: rooms.ttl"]).await;
-    proxy.until_logged(&["roompin.yaml:8:21: log.acess", "access"]).await;
+    proxy.until_logged(&["roompin.yaml:8:14: rooms.ttl"]).await;
+    proxy.until_logged(&["roompin.yaml:9:21: log.acess", "access"]).await;
     assert_eq!(proxy.metrics().await.get(r#"roompin_config_reloads_total{result="error"}"#), Some(1.0));
     assert!(proxy.shard("b").await.is_null(), "the valid parts of the file must not apply either");
     assert_eq!(proxy.visit("x").await, "a");

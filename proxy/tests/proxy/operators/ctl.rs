@@ -155,7 +155,7 @@ async fn commands_find_the_configuration_through_the_environment() {
         assert!(output.status.success(), "{output:?}");
         String::from_utf8(output.stdout).unwrap()
     };
-    assert!(run(&["check"]).ends_with("systemd  enables by default: snapshot, upgrade\n"));
+    assert!(run(&["check"]).ends_with("systemd  enables by default: upgrade\n"));
     let shards = proxy.json("/v1/shards").await;
     let name = shards["shards"][0]["name"].as_str().unwrap();
     let table = run(&["ctl", "weight", name, "50"]);

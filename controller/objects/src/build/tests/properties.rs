@@ -82,7 +82,8 @@ pub(crate) fn assert_valid(object: &Object) {
         assert!(name.len() <= 52, "{subject}: too long for the revision suffix in the pod label");
     }
     assert!(document["apiVersion"].is_string() && document["kind"].is_string(), "{subject}");
-    assert_eq!(document["metadata"]["ownerReferences"][0]["controller"], json!(true), "{subject}");
+    let owner = &document["metadata"]["ownerReferences"][0];
+    assert!(owner["uid"].is_string() && (owner["controller"] == true) != name.ends_with("-key-copies"), "{subject}");
     let labels = object.meta().labels.clone().unwrap();
     assert_eq!(labels["app.kubernetes.io/managed-by"], "roompin-controller");
     assert!(labels.values().all(|value| value.len() <= 63), "{subject}: {labels:?}");
