@@ -417,6 +417,12 @@ async fn helm_upgrade_keeps_the_room_key_with_which_the_site_runs() {
     pod["serviceAccountName"] = json!("default");
     store(&json!({"apiVersion": "v1", "kind": "Pod", "metadata": {"name": "front-proxy-0"}, "spec": pod})).await;
     assert!(!names_room_key(&render_proxy(&cluster)), "the running pods have the built-in key");
+
+    let values = json!({"proxy": {"enabled": true, "existingSecret": "keys"}});
+    store(of_kind(&helm(&[Case { case: "own", name: "front", values }]).objects("own"), "ConfigMap")[0]).await;
+    let case = Case { case: "proxy", name: "front", values: json!({"proxy": {"enabled": true}}) };
+    let error = helm_in(&[case], Some(cluster.kubeconfig())).cases["proxy"]["error"].to_string();
+    assert!(error.contains("have the room key of proxy.existingSecret"), "{error}");
 }
 
 #[test]

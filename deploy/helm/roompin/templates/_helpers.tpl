@@ -70,7 +70,10 @@ and configuration is new. Without access to the cluster, no site is known to be 
 {{- $namespace := .Release.Namespace -}}
 {{- $workload := lookup "v1" "Pod" $namespace (printf "%s-0" $name) | default (lookup "apps/v1" "StatefulSet" $namespace $name) -}}
 {{- $site := $workload.spec | default (lookup "v1" "ConfigMap" $namespace $name).data -}}
-{{- if not $site -}}
+{{- $config := toJson (lookup "v1" "ConfigMap" $namespace $name).data -}}
+{{- if and $workload (contains "/secrets/room.key" $config) (not (dig "rooms" "key_file" "" .Values.proxy.config)) -}}
+{{- fail (printf "The proxies have the room key of proxy.existingSecret, and another key would discard the pins. Keep that value, or run `kubectl delete statefulset %s --cascade=foreground` while no meeting is running" $name) -}}
+{{- else if not $site -}}
 {{- include "roompin.hasCluster" . -}}
 {{- else if contains "generated-room.key" (toJson $site) -}}
 {{- if and $workload (not (lookup "v1" "Secret" $namespace (printf "%s-room-key" $name))) -}}

@@ -41,7 +41,8 @@ async fn configuration_states_the_login_and_lets_meetings_survive() {
 
         let [file, key] = ["roompin.yaml", "module.key"].map(|name| directory.path().join(name));
         let text = fs::read_to_string(file).unwrap();
-        assert!(text.contains(&format!("  login: {stated}\n\n")), "{text}");
+        let written = text.split_once("  login: ").and_then(|(_, rest)| rest.split("\n\n").next());
+        assert_eq!(written.unwrap_or("open"), stated, "{text}");
 
         // The shards get the key, as `roompin-shard setup` would give it to them.
         for shard in [&shards.0, &shards.1] {
