@@ -91,7 +91,7 @@ async fn helm_installs_upgrades_rolls_back_and_uninstalls_chart() {
     assert_eq!(list_data::<v1::StatefulSet>(&client).await.len(), 1);
 
     let secrets = list_data::<Secret>(&client).await;
-    assert_eq!(secrets.len(), 2);
+    assert_eq!(secrets.len(), 3);
     assert_eq!(helm.send(&command_with_values("upgrade", &proxy(3))), "done");
     assert_eq!(list_data::<Secret>(&client).await, secrets, "new keys in an upgrade would split the replicas");
     assert_eq!(helm.send("rollback"), "done");

@@ -60,9 +60,9 @@ async fn status_names_what_a_meeting_lacks_to_survive() {
     shards.0.install_application(RECENT_APPLICATION);
     shards.1.install_application(RECENT_APPLICATION);
 
-    let proxy = shards.proxy("", false).await;
+    let proxy = TestProxy::start(&(shards.configuration("", false) + "tunnels: {rejoin: off}\n")).await;
     until_status(&proxy, 0, "Missing: 'tunnels: { rejoin: true }' in the configuration; shard_module").await;
-    assert!(proxy.reload(&(shards.configuration("", true) + AUTOMATIC)).await);
+    assert!(proxy.reload(&shards.configuration("", true)).await);
     until_status(&proxy, 0, &format!("{SURVIVES}Healthy")).await;
 
     run(&proxy, "ctl drain a").await;
