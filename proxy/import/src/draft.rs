@@ -333,11 +333,14 @@ impl Draft {
         writeln!(out, "{PENDING}cluster:\n{PENDING}  listen: \":{port}\"")?;
         writeln!(out, "{PENDING}  key_file: {}\n{PENDING}  peers:", Key::Mesh.file_name())?;
 
+        let mut listed = HashSet::new();
         for (name, address) in self.members() {
             // HAProxy's own entry can lack an address, and its name is then the host's.
             let host = address.rsplit_once(':').map(|(host, _)| host).filter(|host| !["", "*"].contains(host));
             let peer = format!("{}:{port}", host.unwrap_or(name));
-            writeln!(out, "{PENDING}    - {} # host of {}", quoted(&peer), quoted(name))?;
+            if listed.insert(peer.clone()) {
+                writeln!(out, "{PENDING}    - {} # host of {}", quoted(&peer), quoted(name))?;
+            }
         }
         Ok(())
     }

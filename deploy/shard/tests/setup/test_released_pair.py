@@ -162,7 +162,11 @@ class ReleasedPair(PairTest):
             converted = self.convert("first", record["first"]["after"])
             self.assertEqual(converted["etc/nginx/sites-enabled/wiki"], before["etc/nginx/sites-enabled/wiki"])
 
-            written_by_init = Path(__file__).with_name("roompin.yaml").read_text().split("\n")
+            # The conversion changes only how the proxy is reached, and keeps the settings for meetings.
+            meetings = "# Checks on each shard"
+            front = Path(__file__).with_name("roompin.yaml").read_text().partition(meetings)[0]
+            kept = "\n".join(before[YAML]["lines"]).partition(meetings)[2]
+            written_by_init = (front + meetings + kept).split("\n")
             self.install("first", before | {YAML: before[YAML] | {"lines": written_by_init}})
             self.run_command("setup", "--restart")
             self.run_command("invite", ADDRESSES["second"], "--output", self.invitation)

@@ -57,7 +57,7 @@ fn import(directory: &Path) {
     let haproxy = "peers all\n peer one 127.0.0.1:1024\n peer two 127.0.0.2:1024\n\
         listen meet\n mode http\n bind :80\n option httpchk\n \
         stick-table type string size 1k expire 5m peers all\n stick on urlp(room)\n \
-        server a 127.0.0.11:80 check\n server b 127.0.0.12:80 check\n";
+        server a 192.0.2.11:80 check\n server b 192.0.2.12:80 check\n";
     fs::write(directory.join("haproxy.cfg"), haproxy).unwrap();
 
     run_proxy(directory, &format!("import haproxy.cfg --domain meet.example --out {CONFIG}"));

@@ -62,7 +62,7 @@ async fn status_names_what_a_meeting_lacks_to_survive() {
 
     let proxy = TestProxy::start(&(shards.configuration("", false) + "tunnels: {rejoin: off}\n")).await;
     until_status(&proxy, 0, "Missing: 'tunnels: { rejoin: true }' in the configuration; shard_module").await;
-    assert!(proxy.reload(&shards.configuration("", true)).await);
+    assert!(proxy.reload(&(shards.configuration("", true) + "rooms: {fail_over_to_drained: false}\n")).await);
     until_status(&proxy, 0, &format!("{SURVIVES}Healthy")).await;
 
     run(&proxy, "ctl drain a").await;

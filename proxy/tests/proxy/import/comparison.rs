@@ -52,7 +52,9 @@ pub(super) async fn assert_agreement(site: &mut Site, original: &str) -> Agreeme
             admin.map_or_else(|| imported.yaml.clone(), |line| imported.yaml.replace(line, "  address: \"@ADMIN@\""));
         // A site that the import has closed is compared as it is once the operator has opened it.
         let yaml: String = yaml.split_inclusive('\n').filter(|line| !line.ends_with("# closed by import\n")).collect();
-        let _proxy = TestProxy::start(&yaml).await;
+        // The other replicas do not exist here.
+        let yaml = yaml.split("# Replicas that share pins").next().unwrap();
+        let _proxy = TestProxy::start(yaml).await;
         let (mut difference, mut outcomes) = (None, BTreeSet::new());
         for (their_listener, our_listener) in theirs.listeners.iter().zip(&ours.listeners) {
             if !is_imported(our_listener) {

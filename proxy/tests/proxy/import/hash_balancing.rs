@@ -77,7 +77,7 @@ async fn printed_steps_split_none_of_100_conferences() {
     let (_, arguments) = imported.report.split_once("Repeat the import with: ").unwrap();
     let joined = Imported::of(&text, site.directory(), &arguments.split_whitespace().take(2).collect::<Vec<_>>());
     assert_eq!(joined.decisions(), [0; 0], "{}", joined.report);
-    let service = "shutdown: {drain_delay: 0s, drain_window: 0s}\n";
+    let service = "snapshot: on\nshutdown: {drain_delay: 0s, drain_window: 0s}\n";
     let mut proxy = TestProxy::start(&format!("{service}{}", on_free_port(&joined.yaml))).await;
     until_ctl_haproxy(&proxy, "it is safe to switch").await;
     for participant in &mut participants {
