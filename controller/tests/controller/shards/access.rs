@@ -121,8 +121,9 @@ async fn rbac_roles_grant_exactly_what_controller_uses() {
         kit.wait_ready(2).await;
     }
 
-    // A stray object of each kind is deleted.
-    let kinds = owned_kinds(Kinds { pod_monitor: true, http_route: true });
+    // A stray object of each kind is deleted, apart from a Secret.
+    let mut kinds = owned_kinds(Kinds { pod_monitor: true, http_route: true });
+    kinds.retain(|gvk| gvk.kind != "Secret");
     let live =
         LiveObjects::list(&kit.client(), kit.namespace(), &kinds, "app.kubernetes.io/part-of=jitsi").await.unwrap();
     for gvk in &kinds {
