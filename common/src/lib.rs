@@ -3,17 +3,13 @@
 pub mod atomic_file;
 pub mod backoff;
 pub mod build;
-#[doc(hidden)]
 pub mod error;
 pub mod http_server;
 pub mod log_filter;
-#[doc(hidden)]
 pub mod log_target;
-#[doc(hidden)]
 pub mod manual;
 pub mod metrics;
 pub mod net;
-#[doc(hidden)]
 pub mod random;
 pub mod status_page;
 pub mod text;

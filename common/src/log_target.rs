@@ -18,7 +18,6 @@ pub const fn within_crate(path: &str) -> &str {
 }
 
 /// Expands to the calling module's log target.
-#[doc(hidden)]
 #[macro_export]
 #[allow(clippy::crate_in_macro_def, reason = "each calling crate has its own prefix")]
 macro_rules! module_target {
@@ -28,28 +27,24 @@ macro_rules! module_target {
 }
 
 /// Like `tracing::error!`, with the module's target in its program.
-#[doc(hidden)]
 #[macro_export]
 macro_rules! error {
     ($($event:tt)*) => { ::tracing::error!(target: $crate::module_target!(), $($event)*) };
 }
 
 /// Like `tracing::warn!`, with the module's target in its program.
-#[doc(hidden)]
 #[macro_export]
 macro_rules! warn {
     ($($event:tt)*) => { ::tracing::warn!(target: $crate::module_target!(), $($event)*) };
 }
 
 /// Like `tracing::info!`, with the module's target in its program.
-#[doc(hidden)]
 #[macro_export]
 macro_rules! info {
     ($($event:tt)*) => { ::tracing::info!(target: $crate::module_target!(), $($event)*) };
 }
 
 /// Like `tracing::debug!`, with the module's target in its program.
-#[doc(hidden)]
 #[macro_export]
 macro_rules! debug {
     ($($event:tt)*) => { ::tracing::debug!(target: $crate::module_target!(), $($event)*) };

@@ -4,12 +4,7 @@
 //! This crate has the command line, startup and status page, and may use any of the internal crates.
 //! `docs/architecture.md` says what each one does.
 
-pub mod api;
 pub mod cli;
 pub mod page;
-pub mod plan;
-mod public;
 pub mod server;
 pub mod start;
-
-pub use self::public::*;

@@ -92,7 +92,3 @@ async fn file(Path(name): Path<String>) -> Response {
     let missing = || (StatusCode::NOT_FOUND, "no such file\n").into_response();
     CONTROLLER.file(&name).unwrap_or_else(missing)
 }
-
-// Aliases that keep the names from earlier releases available.
-#[doc(hidden)]
-pub use self::PageUpdater as Looking;

@@ -280,7 +280,3 @@ const FAILURE_EXIT_DELAY: Duration = Duration::from_secs(15);
 const RELIST_DELAY: Duration = Duration::from_secs(1);
 /// Maximum time for a graceful shutdown. Operations in flight have their own, shorter timeouts.
 pub const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(25);
-
-// Aliases that keep the names from earlier releases available.
-#[doc(hidden)]
-pub use self::SHUTDOWN_TIMEOUT as LEAVE;

@@ -101,10 +101,6 @@ pub fn peers_connected(response: &str, expected: usize) -> bool {
     remote().count() == expected && remote().all(|line| line.contains("last_status=ESTA"))
 }
 
-// Aliases that keep the names from earlier releases available.
-#[doc(hidden)]
-pub use self::{TemplateValues as Blanks, send_command as order};
-
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -5,7 +5,6 @@
 
 pub mod chaos;
 pub mod cli;
-mod compat;
 mod conferences;
 mod crowd;
 mod demo;
@@ -15,7 +14,6 @@ mod http;
 mod jitsi;
 mod launch;
 pub mod load;
-#[doc(hidden)]
 pub mod machine;
 mod measure;
 pub mod netns;
@@ -24,7 +22,6 @@ mod participant;
 mod process;
 mod progress;
 mod report;
-#[doc(hidden)]
 pub mod result;
 mod runtime;
 mod stats;
@@ -34,7 +31,3 @@ mod versus;
 pub mod xmpp;
 
 pub use measure::join;
-
-// Names from earlier releases.
-#[doc(hidden)]
-pub use self::compat::scenario;

@@ -48,7 +48,6 @@ use crate::{
 };
 
 /// Default timeout for one connection attempt, handshake or request.
-#[doc(hidden)]
 pub const TIMEOUT: Duration = Duration::from_secs(5);
 /// Maximum duration of a run.
 const MAX_DURATION: Duration = Duration::from_secs(24 * 3_600);

@@ -143,7 +143,3 @@ pub(crate) fn run(program: &str, arguments: &[&str]) -> io::Result<()> {
     let stderr = String::from_utf8_lossy(&output.stderr);
     Err(io::Error::other(format!("{program} {}: {}", arguments.join(" "), stderr.trim())))
 }
-
-// Alias that keeps the name from earlier releases available.
-#[doc(hidden)]
-pub use self::netem as air;

@@ -20,7 +20,6 @@ use proxy_config::{Advertise, Checked, Config, ConfigErrors, Extensions, Loaded,
 use proxy_routing::snapshot;
 
 use self::ctl::{Connection, Ctl};
-#[doc(hidden)]
 pub use crate::app::Start;
 use crate::{app, upgrade};
 
@@ -145,7 +144,6 @@ pub fn main() -> ExitCode {
 }
 
 /// Runs the proxy until it is signalled to stop.
-#[doc(hidden)]
 #[must_use]
 pub fn run_server(start: Start) -> ExitCode {
     let extensions = Checked::load(&start.path).map(|checked| checked.extensions).unwrap_or_default();
@@ -159,7 +157,6 @@ fn run(start: Start, extensions: Extensions) -> ExitCode {
 /// Testable form of [`main`], with its I/O as parameters. `serve` runs the server.
 ///
 /// `args` starts with the program name. Output errors, such as a closed pipe, do not affect the exit code.
-#[doc(hidden)]
 pub fn dispatch(
     args: impl IntoIterator<Item = OsString>,
     out: &mut impl Write,

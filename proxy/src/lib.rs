@@ -4,10 +4,6 @@
 
 mod app;
 pub mod cli;
-pub mod config;
 #[cfg(any(fuzzing, test))]
 pub mod fuzzing;
-mod public;
 mod upgrade;
-
-pub use self::public::*;

@@ -419,7 +419,3 @@ impl Cluster {
         self.members.live()
     }
 }
-
-// Aliases that keep the names from earlier releases available.
-#[doc(hidden)]
-pub use self::InProgress as UnderWay;

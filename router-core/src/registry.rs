@@ -279,7 +279,3 @@ impl Registry {
         self.view = Arc::new(new);
     }
 }
-
-// Aliases that keep the names from earlier releases available.
-#[doc(hidden)]
-pub use self::ShardOverride as Order;

@@ -21,7 +21,6 @@ mod bindings;
 mod calls;
 mod carried;
 mod choose;
-mod compat;
 mod decide;
 mod media_loss;
 mod merge;

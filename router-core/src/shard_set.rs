@@ -366,7 +366,3 @@ impl<'a> IntoIterator for &'a ShardSet {
         self.iter()
     }
 }
-
-// Aliases that keep the names from earlier releases available.
-#[doc(hidden)]
-pub use self::ReportedAgentState as AgentSays;

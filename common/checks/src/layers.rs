@@ -32,7 +32,7 @@ const PROGRAMS: [(&str, Layers); 2] = [
 ];
 
 const ROUTING: Layers =
-    &[&["compat", "fixtures"], &["routing"], &["replicas"], &["shards"], &["moves", "snapshot"], &["tunnel_registry"]];
+    &[&["fixtures"], &["routing"], &["replicas"], &["shards"], &["moves", "snapshot"], &["tunnel_registry"]];
 
 const HTTP: Layers = &[
     &["list_reload", "serve"],
@@ -61,7 +61,7 @@ const OBJECTS: Layers = &[
 ];
 
 const KUBERNETES: Layers = &[
-    &["compat", "rest"],
+    &["rest"],
     &["adopt"],
     &["reconcile"],
     &["audit", "observe", "status"],
@@ -86,7 +86,7 @@ const ROUTER_CORE: Layers = &[
 ];
 
 const LOADTEST: Layers = &[
-    &["cli", "compat"],
+    &["cli"],
     &["demo", "jitsi", "report"],
     &["chaos", "measure", "versus"],
     &["conferences", "crowd"],

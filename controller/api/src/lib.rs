@@ -446,11 +446,3 @@ pub struct ReconcileSettings {
 fn one() -> i32 {
     1
 }
-
-// Aliases that keep the names from earlier releases available.
-#[doc(hidden)]
-pub use self::{
-    DRAIN_REQUESTED as DRAIN_ASKED, DesiredOverride as DesiredWord, JicofoSpec as FocusSpec,
-    JigasiSpec as GatewayPodsSpec, RECONFIGURE_REQUESTED as RECONFIGURE_ASKED, ReconcileSettings as Conduct,
-    SHUTDOWN_REQUESTED as SHUTDOWN_ASKED,
-};

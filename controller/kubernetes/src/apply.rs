@@ -295,7 +295,3 @@ pub(crate) async fn delete_pod(client: &Client, leadership: &Leadership, pod: &P
         _ => Ok(()),
     }
 }
-
-// Aliases that keep the names from earlier releases available.
-#[doc(hidden)]
-pub use self::LiveObjects as Live;

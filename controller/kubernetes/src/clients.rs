@@ -19,10 +19,3 @@ pub use self::{
     jigasi::JigasiClient,
     pod_client::PodClient,
 };
-
-// Aliases that keep the names from earlier releases available.
-#[doc(hidden)]
-pub use self::{
-    BridgeClient as BridgeMedia, HttpPodClient as HttpMedia, JicofoClient as FocusMedia, JigasiClient as GatewayMedia,
-    PodClient as Media,
-};

@@ -10,7 +10,6 @@ pub mod adopt;
 pub mod apply;
 pub mod audit;
 pub mod clients;
-mod compat;
 pub mod crds;
 pub mod events;
 pub mod kube_client;

@@ -202,7 +202,6 @@ impl Metrics {
 
     /// Returns the counter of a reconciler's errors with this reason. The first call creates the series with a value of
     /// zero.
-    #[doc(hidden)]
     pub fn failures(&self, kind: &str, reason: &str) -> IntCounter {
         self.failures.with_label_values(&[kind, reason])
     }

@@ -312,7 +312,3 @@ pub async fn pods(client: &Client, namespace: &str, selector: &str) -> Result<Ve
     let api: Api<Pod> = Api::namespaced(client.clone(), namespace);
     read("list pods", pass::list(&api, selector)).await
 }
-
-// Aliases that keep the names from earlier releases available.
-#[doc(hidden)]
-pub use self::{component_health as answers, jicofo_stats as focus, published_state as told};

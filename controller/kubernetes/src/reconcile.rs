@@ -46,7 +46,3 @@ impl Kind for Jitsi {
 impl Kind for JitsiShard {
     const NAME: &'static str = "JitsiShard";
 }
-
-// Aliases that keep the names from earlier releases available.
-#[doc(hidden)]
-pub use self::{LeaderCache as FleetMemory, reconcile_triggers as news, release_shards_if_terminating as let_go};

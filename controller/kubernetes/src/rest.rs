@@ -4,7 +4,6 @@
 //! manager, so a field owned by GitOps causes a conflict error instead of being overwritten. A sidecar's reports are
 //! written only to the annotations of its own pod.
 
-pub mod compat;
 pub mod errors;
 pub mod instance;
 mod kubernetes;

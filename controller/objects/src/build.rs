@@ -55,15 +55,4 @@ pub use crate::{
 #[cfg(test)]
 pub(crate) mod tests;
 
-// Aliases that keep the names from earlier releases available.
-#[doc(hidden)]
-pub use self::{
-    InstanceSettings as Place, RecorderSettings as RecorderPlace, jigasi_pod as gateway,
-    jigasi_revision as gateway_revision,
-};
-// Names from earlier releases.
-#[doc(hidden)]
-pub use controller_plan::recorders::mark::eviction;
-
-#[doc(hidden)]
 pub use crate::webhook::Webhook;

@@ -63,13 +63,11 @@ pub struct Owner {
 }
 
 impl Owner {
-    #[doc(hidden)]
     pub fn of<K: Resource<DynamicType = ()>>(resource: &K) -> Self {
         Self { kind: K::kind(&()).into_owned(), name: resource.name_any(), uid: resource.uid().unwrap_or_default() }
     }
 
     /// Returns the reference for an object that this resource controls.
-    #[doc(hidden)]
     pub fn reference(&self) -> OwnerReference {
         OwnerReference {
             api_version: format!("{GROUP}/{VERSION}"),
@@ -83,13 +81,11 @@ impl Owner {
 
     /// Returns an owner reference without the `controller` flag. Kubernetes deletes an object that has it together with
     /// this resource, but the controller does not prune the object when it is no longer desired.
-    #[doc(hidden)]
     pub fn weak_reference(&self) -> OwnerReference {
         OwnerReference { controller: None, block_owner_deletion: None, ..self.reference() }
     }
 
     /// Returns the key of the label that holds this resource's name on the objects that it owns.
-    #[doc(hidden)]
     pub fn label(&self) -> &'static str {
         if self.kind == "Jitsi" { JITSI_LABEL } else { SHARD_LABEL }
     }
@@ -371,7 +367,3 @@ impl JitsiModel {
         }
     }
 }
-
-// Aliases that keep the names from earlier releases available.
-#[doc(hidden)]
-pub use self::JigasiModel as GatewayPodsModel;

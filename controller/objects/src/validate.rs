@@ -28,12 +28,3 @@ pub use crate::{
 
 #[cfg(test)]
 mod tests;
-
-// Aliases that keep the names from earlier releases available.
-#[doc(hidden)]
-pub use self::{
-    Dependency as Need, DependencyKind as NeedKind, JigasiModel as GatewayPodsModel, dependencies as needs,
-};
-// Keeps this function available under its path from earlier releases.
-#[doc(hidden)]
-pub use controller_api::parse_time;

@@ -31,17 +31,14 @@ impl Webhook {
     }
 
     /// Creates a webhook that accepts no secret until [`Self::set_key`] is called.
-    #[doc(hidden)]
     pub fn without_key(url: &str) -> Self {
         Self { url: url.trim_end_matches('/').to_owned(), key: Arc::default() }
     }
 
-    #[doc(hidden)]
     pub fn set_key(&self, secret: &[u8]) {
         self.key.get_or_init(|| blake3::derive_key(CONTEXT, secret));
     }
 
-    #[doc(hidden)]
     pub fn has_key(&self) -> bool {
         self.key.get().is_some()
     }

@@ -105,9 +105,3 @@ pub(crate) fn plan_with(rules: &Rules, bridges: &[Bridge], waits_for_calls: bool
         lasting: choice.lasting,
     }
 }
-
-// Aliases that keep the names from earlier releases available.
-#[doc(hidden)]
-pub use self::{
-    BridgeDrainState as Memory, BridgeStatus as Stand, MAX_REPORT_AGE as FRESH, PodPhase as Pod, STUCK_TIMEOUT as STUCK,
-};

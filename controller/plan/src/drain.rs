@@ -368,10 +368,3 @@ fn obstacle(input: &DrainInput<'_>) -> Option<Obstacle> {
 mod exhaustive;
 #[cfg(test)]
 mod tests;
-
-// Names from earlier releases.
-#[doc(hidden)]
-pub use self::{
-    DrainInput as Look, DrainState as Memory, POLL_INTERVAL as LOOK, QUIET_PERIOD as QUIET, STABILITY_PERIOD as STEADY,
-    evaluate as look, trusted_conference_count as proven,
-};

@@ -84,7 +84,3 @@ pub fn format_duration(duration: Duration) -> String {
         parts.iter().filter(|(number, _)| *number > 0).map(|(number, unit)| format!("{number}{unit}")).collect();
     if text.is_empty() { "0s".to_owned() } else { text }
 }
-
-// Names from earlier releases.
-#[doc(hidden)]
-pub use self::scaling as group;

@@ -216,11 +216,3 @@ impl DeleteReason {
         }
     }
 }
-
-// Names from earlier releases.
-#[doc(hidden)]
-pub use self::{
-    DeleteReason as Why, REPORT_TIMEOUT as SILENCE, RecorderState as Sight, SESSION_START_TIMEOUT as BEGIN,
-    SHORT_GRACE_SECS as GRACE, STARTUP_TIMEOUT as START, UNHEALTHY_TIMEOUT as UNWELL, classify_all as look,
-    crashed_event as crashed, deletion_event as farewell, isolated_event as isolated,
-};

@@ -208,10 +208,3 @@ pub enum ScaleCause {
     /// The minimum or maximum changed, and the previous count was outside the new bounds.
     Bounds,
 }
-
-// Names from earlier releases.
-#[doc(hidden)]
-pub use self::{
-    ScaleCause as Mover, ScalingInput as Look, ScalingState as Memory, decide_with_guard as decide_with_care,
-    read_state as memory_of, retention as reach, write_state as remember,
-};

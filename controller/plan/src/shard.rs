@@ -344,10 +344,3 @@ pub fn signalling(change: &Change<'_>) -> Signalling {
 
 #[cfg(test)]
 mod tests;
-
-// Names from earlier releases.
-#[doc(hidden)]
-pub use self::{
-    ComponentHealth as Answers, DEAD_BRIDGE_TTL as REMEMBERED, IDLE_OUTAGE_TIMEOUT as SILENCE, JicofoStats as Focus,
-    OCCUPIED_OUTAGE_TIMEOUT as LOST,
-};

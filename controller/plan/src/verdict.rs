@@ -10,7 +10,6 @@ const OUTAGES: [&str; 2] = ["no_shard", "no_meeting"];
 
 /// One proxy's view of the installation.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize)]
-#[non_exhaustive]
 pub struct ProxyView {
     /// The shards, from `GET /v1/shards`.
     #[serde(default)]
@@ -60,7 +59,6 @@ pub struct Finding {
 
 /// Whether the proxies send new rooms to a shard.
 #[derive(Clone, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum Verdict {
     /// Every proxy that has responded does, or will once the shards with a stricter login drain.
     Accepted,

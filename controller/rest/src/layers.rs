@@ -80,7 +80,3 @@ pub(super) async fn limit(
         Err(_) => retry_later(StatusCode::GATEWAY_TIMEOUT, "the request timed out"),
     }
 }
-
-// Aliases that keep the names from earlier releases available.
-#[doc(hidden)]
-pub use self::{MAX_CONCURRENT_REQUESTS as AT_ONCE, REQUEST_TIMEOUT as TIMEOUT};

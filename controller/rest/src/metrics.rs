@@ -92,7 +92,6 @@ struct Autoscaler {
 }
 
 impl RestMetrics {
-    #[doc(hidden)]
     pub fn new(registry: &Registry, autoscaler: bool) -> Self {
         let group = |name: &str, help: &str| float_gauges(registry, name, help, &["namespace", "shard", "kind"]);
         Self {
@@ -220,7 +219,6 @@ impl RestMetrics {
     }
 
     /// Replaces all group series before a scrape, so that deleted groups are no longer exported.
-    #[doc(hidden)]
     pub fn update(&self, samples: &[GroupSample]) {
         for (family, value) in &self.groups {
             family.reset();

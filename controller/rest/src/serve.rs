@@ -41,7 +41,3 @@ pub async fn serve_with_precheck(
         .serve(listener, shutdown)
         .await;
 }
-
-// Aliases that keep the names from earlier releases available.
-#[doc(hidden)]
-pub use self::{MAX_CONNECTIONS as CONNECTIONS, SHUTDOWN_TIMEOUT as FINISH};

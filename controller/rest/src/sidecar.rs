@@ -2,7 +2,3 @@
 
 pub mod report;
 pub mod state;
-
-// Aliases that keep the names from earlier releases available.
-#[doc(hidden)]
-pub use self::report as heard;

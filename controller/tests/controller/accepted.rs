@@ -3,9 +3,9 @@
 
 use std::{collections::BTreeMap, time::Duration};
 
-use controller::{
-    api::{GroupKind, Jitsi, JitsiShard, ShardState},
-    apply::contains,
+use controller_api::{GroupKind, Jitsi, JitsiShard, ShardState};
+use controller_kubernetes::apply::contains;
+use controller_objects::{
     build::{self, InstanceSettings, JitsiInput, JitsiSecrets, Kinds, Object, RecorderSettings, Secrets, ShardInput},
     validate::{self, Defaults},
 };

@@ -1,10 +1,10 @@
 //! End-to-end autoscaling of a bridge group: participants change the bridges' reported load, and the controller creates
 //! or deletes pods in response.
 
-use controller::{
-    api::{GroupKind, GroupStatus, Phase},
+use controller_api::{GroupKind, GroupStatus, Phase};
+use controller_rest::{
+    audit::{self, Entry, Item},
     metrics::GroupSample,
-    rest::audit::{self, Entry, Item},
 };
 use jiff::Timestamp;
 use serde_json::json;

@@ -6,7 +6,7 @@ mod nodes;
 mod ports;
 mod routers;
 
-use controller::api::DRAIN_REQUESTED;
+use controller_api::DRAIN_REQUESTED;
 use k8s_openapi::api::core::v1::Pod;
 use kube::{ResourceExt, api::ListParams};
 use serde_json::json;

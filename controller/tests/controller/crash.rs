@@ -11,11 +11,9 @@ use std::{
     time::Duration,
 };
 
-use controller::{
-    api::{Jitsi, JitsiShard},
-    apply,
-    build::Kinds,
-};
+use controller_api::{Jitsi, JitsiShard};
+use controller_kubernetes::apply;
+use controller_objects::build::Kinds;
 use kube::api::ApiResource;
 use serde_json::{Value, json};
 

@@ -3,7 +3,8 @@
 
 use std::{env, fs, path::PathBuf};
 
-use controller::{api::Jitsi, crds};
+use controller_api::Jitsi;
+use controller_kubernetes::crds;
 use serde_json::{Value, json};
 use testkit::{Cluster, Reply};
 

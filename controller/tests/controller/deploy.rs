@@ -10,10 +10,10 @@ mod unknown_values;
 
 use std::{collections::BTreeSet, fs, os::unix::fs::PermissionsExt, path::Path, sync::Mutex, time::Duration};
 
-use controller::{
-    api::Jitsi,
+use controller_api::Jitsi;
+use controller_kubernetes::crds;
+use controller_objects::{
     build::{self, JitsiInput, JitsiSecrets, Kinds},
-    crds,
     validate::{self, Defaults},
 };
 use k8s_openapi::api::core::v1::Secret;

@@ -19,7 +19,7 @@ use std::{
     time::Duration,
 };
 
-use controller::lease::{
+use controller_kubernetes::lease::{
     Elector, Leadership, State, Timing,
     elector::LeaseApi,
     machine::{Found, Record, WriteFailure},

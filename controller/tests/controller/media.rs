@@ -7,10 +7,8 @@ use std::{
 };
 
 use axum::{Router, body::to_bytes, extract::Request, http::StatusCode};
-use controller::{
-    clients::{BridgeClient, HttpPodClient, JicofoClient, JigasiClient, PodClient, Ports},
-    plan::report::{Busy, Report},
-};
+use controller_kubernetes::clients::{BridgeClient, HttpPodClient, JicofoClient, JigasiClient, PodClient, Ports};
+use controller_plan::report::{Busy, Report};
 use testkit::Port;
 use tokio::{net::TcpListener, task::JoinHandle};
 

@@ -1,6 +1,7 @@
 //! The Service for machines outside the cluster, while shards are replaced.
 
-use controller::{api::Phase, status::kinds};
+use controller_api::Phase;
+use controller_kubernetes::status::kinds;
 use k8s_openapi::api::core::v1::Service;
 use serde_json::json;
 

@@ -10,7 +10,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-use controller::crds;
+use controller_kubernetes::crds;
 use k8s_openapi::api::core::v1::Service;
 use kube::{
     ResourceExt,

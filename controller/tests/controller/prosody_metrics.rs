@@ -2,8 +2,8 @@
 
 use std::{fs, process::Command, time::Duration};
 
-use controller::{
-    api::JitsiShard,
+use controller_api::JitsiShard;
+use controller_objects::{
     build::{self, Kinds, Secrets, ShardInput},
     validate::{self, Defaults},
 };

@@ -9,7 +9,8 @@ use std::{
     time::{Duration, Instant},
 };
 
-use controller::rest::{Settings, auth::Guard, serve};
+use controller_kubernetes::rest::Settings;
+use controller_rest::{auth::Guard, serve};
 use tokio::net::TcpListener;
 
 use super::rest::kit::RestFixture;

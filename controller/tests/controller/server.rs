@@ -1,9 +1,8 @@
 //! The controller's long-running tasks when the API server fails: they recover, or the replica reports itself unhealthy.
 
-use controller::{
-    rest::{self, auth::Guard},
-    server::{self, Clients, Options},
-};
+use controller::server::{self, Clients, Options};
+use controller_kubernetes::rest;
+use controller_rest::auth::Guard;
 use k8s_openapi::api::core::v1::{Pod, Secret};
 use kube::{ResourceExt, api::ListParams};
 use testkit::{Fault, Port};

@@ -26,7 +26,7 @@ mod web_scaling;
 
 use std::time::Duration;
 
-use controller::api::Phase;
+use controller_api::Phase;
 use kube::api::DeleteParams;
 use serde_json::json;
 

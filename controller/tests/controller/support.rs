@@ -12,18 +12,17 @@ use std::{
     time::Duration,
 };
 
-use controller::{
-    api::{Jitsi, JitsiShard, JitsiStatus, Phase},
+use controller::server::lead;
+use controller_api::{Jitsi, JitsiShard, JitsiStatus, Phase};
+use controller_kubernetes::{
     apply::{self, LiveObjects},
-    build::Kinds,
     events::Events,
     lease::{Elector, KubeLease, Leadership, Timing},
     metrics::{LoadSample, Metrics},
     reconcile::{Context, LeaderCache},
     rest::{self, Rest},
-    server::lead,
-    validate::Defaults,
 };
+use controller_objects::{build::Kinds, validate::Defaults};
 use jiff::Timestamp;
 use k8s_openapi::api::{coordination::v1::Lease, core::v1::Pod, events::v1::Event};
 use kube::{

@@ -8,8 +8,8 @@ use std::{
     time::Duration,
 };
 
-use controller::{
-    api::Jitsi,
+use controller_api::Jitsi;
+use controller_objects::{
     build::{self, JitsiInput, JitsiSecrets, Kinds, Object},
     validate::{self, Defaults},
 };

@@ -1,9 +1,7 @@
 //! The lifecycle of visitor nodes, and changes of Prosody's clients that wait for the last conference to end.
 
-use controller::{
-    api::{Counts, JitsiShard, Phase, ShardState},
-    status::{false_since, holds, kinds},
-};
+use controller_api::{Counts, JitsiShard, Phase, ShardState};
+use controller_kubernetes::status::{false_since, holds, kinds};
 use k8s_openapi::api::{apps::v1::StatefulSet, core::v1::Service, networking::v1::NetworkPolicy};
 use kube::api::{Patch, PatchParams, PostParams};
 use serde_json::{Value, json};

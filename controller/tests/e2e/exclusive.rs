@@ -15,7 +15,7 @@ async fn install_quick_start_and_uninstall() {
     let site = Site::new("jitsi", "meet.example.org", repository()).await;
     site.run(&quick_start("kustomize")).await;
     site.run(&quick_start("certificate")).await;
-    let tag = format!("tag: {}", controller::validate::Defaults::default().tag);
+    let tag = format!("tag: {}", controller_objects::validate::Defaults::default().tag);
     site.run(&quick_start("jitsi").replace(&tag, "registry: stubs.invalid, tag: '1'")).await;
     site.wait_until_ready(2).await;
     let call = Call::start(&site).await;

@@ -33,16 +33,12 @@ pub(crate) use builtin::{default_script, random_script};
 use crate::launch::ShardState;
 
 /// Maximum duration of a script.
-#[doc(hidden)]
 pub const MAX_LENGTH: Duration = Duration::from_secs(3_600);
 /// Maximum number of steps in a script.
-#[doc(hidden)]
 pub const MAX_STEPS: usize = 1_000;
 /// Maximum index of a replica or shard.
-#[doc(hidden)]
 pub const MAX_NODES: usize = 64;
 /// Maximum number of rooms in one flood.
-#[doc(hidden)]
 pub const MAX_FLOOD: u32 = 100_000;
 
 /// The target of a fault. Replicas and shards are numbered from 1.

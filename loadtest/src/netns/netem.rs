@@ -129,7 +129,3 @@ impl Netns {
         })?
     }
 }
-
-// Aliases that keep the names from earlier releases available.
-#[doc(hidden)]
-pub use self::{Impairment as Weather, Netem as Air};

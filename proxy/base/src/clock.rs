@@ -50,7 +50,6 @@ impl Clock {
     }
 
     /// Returns the wall clock time in Unix seconds, for comparison with dates from external sources.
-    #[doc(hidden)]
     pub fn unix_seconds() -> i64 {
         i64::try_from(Self::wall().0 / 1000).unwrap_or(i64::MAX)
     }
@@ -64,7 +63,6 @@ impl Clock {
 
     /// Creates a clock that lags the wall clock by `by`, as if the wall clock had been stepped forward.
     #[cfg(any(test, feature = "testing"))]
-    #[doc(hidden)]
     pub fn behind(by: Duration) -> Self {
         let started = Timestamp(0) + Self::wall().since(Timestamp(0) + by);
         Self { follows_wall_clock: true, ..Self::starting_at(started) }
@@ -107,7 +105,6 @@ impl Clock {
     }
 
     /// Returns the inverse of [`Self::to_wall`], for the timestamps of another process.
-    #[doc(hidden)]
     pub fn to_own(self) -> impl Fn(Timestamp) -> Timestamp {
         let ours = self.now();
         let wall = self.to_wall()(ours);

@@ -105,14 +105,12 @@ impl Events {
     }
 
     /// Records an event.
-    #[doc(hidden)]
     pub fn record(&self, category: Category, severity: Severity, shard: Option<&ShardName>, text: impl Into<String>) {
         let at_ms = self.clock.now().0;
         self.ring().push(at_ms, category, severity, shard.cloned(), text.into());
     }
 
     /// Records an event for each shard change.
-    #[doc(hidden)]
     pub fn shards(&self, events: &[ShardEvent]) {
         for event in events {
             let (severity, shard, text) = describe(event);
@@ -121,7 +119,6 @@ impl Events {
     }
 
     /// Counts a room that moved.
-    #[doc(hidden)]
     pub fn moved(&self, from: &str, to: &str, cause: &str) {
         let mut ring = self.ring();
         let moves = &mut ring.pending.moves;
@@ -134,25 +131,21 @@ impl Events {
     }
 
     /// Counts a room that was found on two shards.
-    #[doc(hidden)]
     pub fn contested(&self) {
         self.ring().pending.contested += 1;
     }
 
     /// Counts a split room that has been resolved to one shard.
-    #[doc(hidden)]
     pub fn settled(&self) {
         self.ring().pending.settled += 1;
     }
 
     /// Counts tunnels that were closed because their room is on another shard.
-    #[doc(hidden)]
     pub fn healed(&self, tunnels: usize) {
         self.ring().pending.healed_tunnels += tunnels as u64;
     }
 
     /// Records summary events for the accumulated counts. Call this about once a second.
-    #[doc(hidden)]
     pub fn flush(&self) {
         let at_ms = self.clock.now().0;
         let mut ring = self.ring();
@@ -181,7 +174,6 @@ impl Events {
     }
 
     /// Returns the retained events with an ID greater than `id`, oldest first.
-    #[doc(hidden)]
     pub fn after(&self, id: u64) -> Vec<Event> {
         self.ring().events.iter().filter(|event| event.id > id).cloned().collect()
     }

@@ -5,7 +5,6 @@
 
 pub mod carry;
 pub mod clock;
-mod compat;
 pub mod events;
 #[cfg(any(test, feature = "testing"))]
 pub mod fixtures;

@@ -75,51 +75,36 @@ pub struct Metrics {
     /// New rooms refused because `rooms.max_pins` was reached.
     pub table_refusals: IntCounter,
     /// Rooms that were placed on a shard other than the preferred ones.
-    #[doc(hidden)]
     pub missed: MissedPreferences,
     /// Metrics for writing and restoring the snapshot.
     pub snapshot: SnapshotMetrics,
     /// Connected status page viewers.
-    #[doc(hidden)]
     pub page_viewers: IntGauge,
     /// Status page viewers refused because the limit was reached.
-    #[doc(hidden)]
     pub page_refusals: IntCounter,
     /// Metrics for the resources of the process.
-    #[doc(hidden)]
     pub budgets: BudgetMetrics,
     /// TLS and HTTP/2 metrics.
-    #[doc(hidden)]
     pub tls: TlsMetrics,
     /// The step of joining that precedes the choice of a shard.
-    #[doc(hidden)]
     pub tls_joining: JoinRecorder,
     /// Metrics for TURN and TLS passthrough.
-    #[doc(hidden)]
     pub relays: RelayMetrics,
     /// Metrics for routes and list files.
-    #[doc(hidden)]
     pub routes: RouteMetrics,
     /// In-place upgrade metrics.
-    #[doc(hidden)]
     pub upgrade: UpgradeMetrics,
     log_dropped: IntCounter,
     task_panics: IntCounter,
     /// Requests that are waiting for their room's shard to recover.
-    #[doc(hidden)]
     pub requests_waiting: IntGauge,
-    #[doc(hidden)]
     pub rejoin_requests: IntCounter,
-    #[doc(hidden)]
     pub media_loss_moves: IntCounter,
     /// Number of requests that were redirected to HTTPS although an untrusted peer had marked them as HTTPS in
     /// `X-Forwarded-Proto`, which suggests a redirect loop. The address is that of the latest such peer.
-    #[doc(hidden)]
     pub redirect_loops: Mutex<(u64, Option<IpAddr>)>,
     /// The error of each discovery source whose latest lookup has failed.
-    #[doc(hidden)]
     pub discovery_problems: Mutex<BTreeMap<Arc<str>, String>>,
-    #[doc(hidden)]
     pub findings: IntGaugeVec,
     config_reloads: Counters<Success>,
     config_last_reload: IntGauge,
@@ -308,7 +293,6 @@ impl Metrics {
     }
 
     /// Returns the registry, so that other modules can register their own metrics.
-    #[doc(hidden)]
     pub fn registry(&self) -> &Registry {
         &self.registry
     }
@@ -403,7 +387,6 @@ impl Metrics {
     }
 
     /// Starts the timestamp of a source that has never responded, so that it becomes stale like any other.
-    #[doc(hidden)]
     pub fn init_discovery_timestamp(&self, source: &str, now: Timestamp) {
         let answered_at = self.discovery_answered_at.with_label_values(&[source]);
         if answered_at.get() == 0.0 {
@@ -412,7 +395,6 @@ impl Metrics {
     }
 
     /// Removes the timestamp and the last error of a source that is no longer configured.
-    #[doc(hidden)]
     pub fn forget_discovery_source(&self, source: &str) {
         // This fails only if the source has never reported a result.
         _ = self.discovery_answered_at.remove_label_values(&[source]);
@@ -484,7 +466,6 @@ impl Metrics {
 }
 
 /// The content type of [`Metrics::encode`].
-#[doc(hidden)]
 pub const CONTENT_TYPE: &str = prometheus::TEXT_FORMAT;
 
 impl SnapshotMetrics {
@@ -521,12 +502,7 @@ fn unknown_name() -> ShardName {
     ShardName::new("unknown").expect("invariant: a valid name")
 }
 
-// Aliases that keep the type names of earlier releases working.
-#[doc(hidden)]
-pub use self::labels::{HaproxyUpdateOutcome as HaproxyWord, PreferenceKind as Wished};
-
 /// Returns the label value of a kind of health check.
-#[doc(hidden)]
 #[must_use]
 pub fn probe_name(probe: ProbeKind) -> &'static str {
     probe.as_str()

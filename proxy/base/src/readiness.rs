@@ -62,38 +62,32 @@ impl Readiness {
     }
 
     /// Sets the reason why media cannot be routed, or clears it with `None`.
-    #[doc(hidden)]
     pub fn set_media(&self, why: Option<String>) {
         self.with(|reasons| reasons.media = why);
     }
 
     /// Sets whether this replica is isolated, which means that it cannot reach any shard while another replica can.
     /// Returns the previous value.
-    #[doc(hidden)]
     pub fn set_isolated(&self, isolated: bool) -> bool {
         self.with(|reasons| std::mem::replace(&mut reasons.isolated, isolated))
     }
 
     /// Sets whether any replica has a critical finding.
-    #[doc(hidden)]
     pub fn set_critical_problem(&self, has_one: bool) {
         self.with(|reasons| reasons.has_critical_problem = has_one);
     }
 
-    #[doc(hidden)]
     #[must_use]
     pub fn has_critical_problem(&self) -> bool {
         self.with(|reasons| reasons.has_critical_problem)
     }
 
     /// Marks the process as shutting down. This cannot be undone.
-    #[doc(hidden)]
     pub fn set_draining(&self) {
         self.with(|reasons| reasons.draining = true);
     }
 
     /// Alias of `set_draining`, kept because earlier releases exported this name.
-    #[doc(hidden)]
     pub fn draining(&self) {
         self.set_draining();
     }

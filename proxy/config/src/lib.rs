@@ -128,7 +128,6 @@ impl Config {
     }
 
     /// Returns whether all clients arrive through a web server on this machine, which terminates TLS.
-    #[doc(hidden)]
     pub fn has_local_front(&self) -> bool {
         let fronts = &self.front.trusted_proxies;
         self.tls.is_none() && !fronts.is_empty() && fronts.iter().all(|front| front.addr().is_loopback())

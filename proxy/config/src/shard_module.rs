@@ -17,7 +17,6 @@ const MIN_KEY_BYTES: usize = 32;
 
 /// The `shard_module` section.
 #[derive(Clone, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct ShardModule {
     /// File with the keys that the proxies share with the shards.
     pub key_file: PathBuf,

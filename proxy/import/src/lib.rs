@@ -7,7 +7,6 @@
 //! This crate is internal. Other programs use its stable items through `proxy::import`.
 
 pub mod command;
-pub mod compat;
 mod context;
 mod draft;
 mod format;

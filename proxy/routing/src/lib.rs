@@ -5,7 +5,6 @@
 //! knows neither XMPP nor HAProxy. It may use `proxy-base` and the crates below that.
 #![allow(missing_docs, reason = "internal crate: as for private items, a comment must add to the name")]
 
-mod compat;
 #[cfg(any(test, feature = "testing"))]
 pub mod fixtures;
 pub mod moves;

@@ -198,7 +198,6 @@ impl SnapshotWriter {
     }
 
     /// Marks the last snapshot as complete, if the pin table is. This process must not place any more rooms.
-    #[doc(hidden)]
     pub async fn mark_complete(&self) {
         if !self.router.is_complete() {
             return;

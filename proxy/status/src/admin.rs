@@ -203,7 +203,6 @@ impl AdminState {
     }
 
     /// Sets or clears the error with which the configuration file would keep the proxy from starting.
-    #[doc(hidden)]
     pub fn set_file_error(&self, error: Option<String>) {
         self.file_error.store(error.map(Arc::new));
     }

@@ -50,7 +50,6 @@ pub enum Message {
         key: RoomKey,
         /// Reserved field, which is sent as `None` and ignored on receipt. It cannot be removed, because it is part of
         /// the wire format and of the released API.
-        #[doc(hidden)]
         lost: Option<ShardName>,
         /// The claim is forwarded for another replica. The receiver must place the room and not forward the claim
         /// again.
@@ -183,7 +182,3 @@ pub enum ClaimRefusal {
     /// The replica is still joining. The claim should be sent to another replica.
     NotReady,
 }
-
-// Aliases that keep the names from earlier releases available.
-#[doc(hidden)]
-pub use self::ShardOverride as Order;

@@ -2,7 +2,6 @@
 
 /// Whether people can meet on a shard, according to the meeting check. The string in a variant describes the fault.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum Fitness {
     /// No fault is known.
     #[default]

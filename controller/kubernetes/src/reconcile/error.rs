@@ -26,7 +26,6 @@ pub enum Error {
 
 impl Error {
     /// Returns whether the error is part of normal operation: a concurrent write, or a full quota.
-    #[doc(hidden)]
     #[must_use]
     pub fn is_expected(&self) -> bool {
         let Self::Apply(error) = self else { return false };

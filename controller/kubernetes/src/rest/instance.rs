@@ -125,7 +125,6 @@ impl<'a> Instance<'a> {
     }
 
     /// Converts the pod to the backend-independent state that the route handlers use.
-    #[doc(hidden)]
     pub fn state(&self, now: Timestamp) -> InstanceState {
         InstanceState {
             id: self.0.name_any(),
@@ -153,10 +152,6 @@ impl<'a> Instance<'a> {
         }
     }
 }
-
-// Aliases that keep the names from earlier releases available.
-#[doc(hidden)]
-pub use self::{SidecarState as Said, sanitize_text as word};
 
 #[cfg(test)]
 mod tests {

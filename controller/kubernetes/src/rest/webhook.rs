@@ -108,7 +108,3 @@ impl WebhookState {
         if trusted { Ok(()) } else { Err(Refusal::Unauthenticated) }
     }
 }
-
-// Aliases that keep the names from earlier releases available.
-#[doc(hidden)]
-pub use self::Precheck as Door;

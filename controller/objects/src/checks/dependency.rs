@@ -51,7 +51,6 @@ impl Existing {
     }
 
     /// Records that the object of a dependency exists and has this data.
-    #[doc(hidden)]
     pub fn insert(&mut self, dependency: &Dependency, data: &BTreeMap<String, ByteString>) {
         let name = || dependency.name.clone();
         if dependency.path == ENV_SOURCES {

@@ -22,6 +22,5 @@ pub struct Overlays {
     pub(crate) by_component: BTreeMap<Component, Overlay>,
     /// Number of times that each referenced Secret and ConfigMap has changed. The pods that read such an object get an
     /// annotation derived from its number, so that a change replaces them.
-    #[doc(hidden)]
     pub revisions: BTreeMap<String, i64>,
 }

@@ -18,7 +18,6 @@ pub struct VisitorsModel {
 impl VisitorsModel {
     /// Returns the number of visitors that the nodes of one shard are sized for. This is also the capacity of one
     /// conference, because a conference never spans shards.
-    #[doc(hidden)]
     pub fn capacity(&self) -> i64 {
         i64::from(self.nodes) * i64::from(self.per_node)
     }

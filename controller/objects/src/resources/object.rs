@@ -121,7 +121,6 @@ impl Object {
     }
 
     /// Like [`Self::pod_template`], but returns a mutable reference.
-    #[doc(hidden)]
     pub fn pod_template_mut(&mut self) -> Option<&mut PodTemplateSpec> {
         match self {
             Self::DaemonSet(object) => object.spec.as_mut().map(|spec| &mut spec.template),

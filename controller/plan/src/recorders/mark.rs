@@ -73,10 +73,6 @@ pub fn set_waiting_since(patch: &mut Value, since: Timestamp) {
     patch["metadata"]["annotations"][RECORDING_WAITS] = json!(format!("{since:.0}"));
 }
 
-// Names from earlier releases.
-#[doc(hidden)]
-pub use self::{REFRESH_INTERVAL as REFRESH, set_waiting_since as waits};
-
 #[cfg(test)]
 mod tests {
     use super::*;

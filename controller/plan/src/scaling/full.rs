@@ -193,7 +193,3 @@ impl FullScalingResponse {
 
 #[cfg(test)]
 mod tests;
-
-// Names from earlier releases.
-#[doc(hidden)]
-pub use self::FullScalingResponse as FullAnswer;

@@ -11,7 +11,6 @@ const MIN_PACKETS_PER_PARTICIPANT: f64 = 250.0;
 
 /// How a group's load is measured.
 #[derive(Clone, Copy, Debug, PartialEq)]
-#[non_exhaustive]
 pub enum Measure {
     /// The stress as it is reported, as in jitsi-autoscaler.
     Reported,

@@ -26,7 +26,6 @@ const MIN_GROWTH_LIMIT: usize = 4;
 
 /// The rule by which load changes the desired count.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum Step {
     /// The configured quantity, as in jitsi-autoscaler.
     Fixed,

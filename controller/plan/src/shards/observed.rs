@@ -28,7 +28,6 @@ const MIN_READY_TIME: Duration = Duration::from_secs(5);
 
 /// The ability of a shard to host meetings, from best to worst.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-#[non_exhaustive]
 pub enum Health {
     /// The shard's current status confirms that it takes new rooms.
     Serving,
@@ -80,7 +79,6 @@ impl Health {
 
 /// A shard together with its health.
 #[derive(Clone, Debug)]
-#[non_exhaustive]
 pub struct Observed {
     /// The shard's spec and status.
     pub shard: Shard,

@@ -9,7 +9,6 @@ use super::{Health, Observed, Wanted};
 
 /// The origin of a new shard's spec, and its initial size.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct NewShard {
     /// The shard whose spec to copy, instead of using the Jitsi's template.
     pub copy_of: Option<String>,

@@ -74,7 +74,6 @@ pub struct StatsReport {
     pub details: Details,
     /// Statistics of the instance, or `None` if the sidecar could not read them.
     pub stats: Option<Report>,
-    #[doc(hidden)]
     pub membership: Option<Membership>,
     shutdown_status: bool,
     shutdown_error: bool,
@@ -117,7 +116,6 @@ impl StatsReport {
     }
 
     /// Returns whether the last reconfiguration failed.
-    #[doc(hidden)]
     pub fn reconfigure_failed(&self) -> bool {
         self.reconfigure_error
     }
@@ -235,10 +233,6 @@ fn should_store(before: Option<&Report>, after: &Report, now: Timestamp) -> bool
 
     stress_changed || empty(before) != empty(after) || lifecycle_changed || status_changed
 }
-
-// Aliases that keep the names from earlier releases available.
-#[doc(hidden)]
-pub use self::{REFRESH_INTERVAL as AGAIN, StatsReport as Heard};
 
 /// Returns the validation error for a missing required field.
 pub(super) fn missing(path: &str) -> Problem {

@@ -1,8 +1,8 @@
 //! Tests of bridges whose pods an operator deletes, and of the update that adds a preStop hook to bridge pods.
 
-use controller::{
-    api::{Phase, ShardState},
-    apply::CHECKSUM,
+use controller_api::{Phase, ShardState};
+use controller_kubernetes::apply::CHECKSUM;
+use controller_objects::{
     build::{self, Object},
     validate::{self, Defaults},
 };
@@ -47,9 +47,11 @@ async fn daemon_set_without_a_hook_gets_one_only_when_its_pods_restart_anyway() 
     let Some(Object::DaemonSet(mut released)) = build::shard(input).bridges else { panic!("no DaemonSet") };
     let pod = released.spec.as_mut().unwrap().template.spec.as_mut().unwrap();
     (pod.termination_grace_period_seconds, pod.containers[0].lifecycle) = (None, None);
-    let released = controller::apply::stamped(&released.into());
+    let released = controller_kubernetes::apply::stamped(&released.into());
     let api = fixture.namespaced::<DaemonSet>();
-    api.patch("alone-jvb", &PatchParams::apply(controller::apply::MANAGER), &Patch::Apply(&released)).await.unwrap();
+    api.patch("alone-jvb", &PatchParams::apply(controller_kubernetes::apply::MANAGER), &Patch::Apply(&released))
+        .await
+        .unwrap();
 
     let _controller = fixture.run("one").await;
     fixture.wait_for_phase("alone", Phase::Ready).await;

@@ -22,7 +22,7 @@ async fn bridge_on_deleted_node_is_replaced() {
     fixture.api().delete(&format!("/api/v1/nodes/{node}")).await.ok();
     fixture
         .eventually("two bridges are ready and the lost one is deleted", async || {
-            let group = fixture.group(controller::api::GroupKind::Jvb).await.unwrap_or_default();
+            let group = fixture.group(controller_api::GroupKind::Jvb).await.unwrap_or_default();
             let now = fixture.members().await;
             let is_replaced = group.ready == 2 && now.len() == 2 && now.values().all(|pod| pod.metadata.uid != lost);
             if is_replaced { Ok(()) } else { Err(format!("{:?} {group:?}", now.keys())) }

@@ -2,7 +2,8 @@
 
 use std::collections::BTreeSet;
 
-use controller::{api::Phase, validate::Defaults};
+use controller_api::Phase;
+use controller_objects::validate::Defaults;
 use k8s_openapi::api::core::v1::{Pod, Service};
 use kube::api::{DeleteParams, ListParams, Patch, PatchParams};
 use serde_json::{Value, json};

@@ -1,7 +1,7 @@
 //! Bridges behind media routers: the advertised address, and removal of the routers and the TURN server after
 //! the last call.
 
-use controller::api::Phase;
+use controller_api::Phase;
 use k8s_openapi::api::{
     apps::v1::Deployment,
     core::v1::{Secret, Service},

@@ -2,7 +2,8 @@
 
 use std::{env, os::unix::fs::symlink};
 
-use controller::{api::Jitsi, validate};
+use controller_api::Jitsi;
+use controller_objects::validate;
 use k8s_openapi::api::{apps::v1::Deployment, core::v1::Secret};
 use kube::Api;
 use testkit::{

@@ -7,7 +7,7 @@ use std::{
     process::{Child, ChildStdin, ChildStdout, Stdio},
 };
 
-use controller::api::Jitsi;
+use controller_api::Jitsi;
 use k8s_openapi::{
     NamespaceResourceScope,
     api::{apps::v1, core::v1::Secret},

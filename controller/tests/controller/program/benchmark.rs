@@ -10,7 +10,7 @@ use axum::{
     body::{Body, to_bytes},
     extract::Request,
 };
-use controller::validate::Defaults;
+use controller_objects::validate::Defaults;
 use k8s_openapi::api::core::v1::Pod;
 use kube::{Client, ResourceExt, runtime::reflector::Store};
 use serde_json::json;

@@ -1,6 +1,6 @@
 //! Runs every query of the controller's dashboard and alerts against a real Prometheus that scrapes the controller.
 
-use controller::api::Phase;
+use controller_api::Phase;
 use testkit::{Prometheus, alerts, dashboards};
 
 use super::{Replica, cluster, set_conferences};

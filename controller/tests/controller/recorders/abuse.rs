@@ -8,9 +8,9 @@ use std::{
     time::Duration,
 };
 
-use controller::{
+use controller_kubernetes::rest::{self, Rest};
+use controller_objects::{
     jwt::{self, PublicKey},
-    rest::{self, Rest},
     validate::{Defaults, TokenRules},
     webhook::Webhook,
 };

@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use controller::validate::{Adoption, Defaults};
+use controller_objects::validate::{Adoption, Defaults};
 use k8s_openapi::{api::core::v1::Pod, apimachinery::pkg::apis::meta::v1::LabelSelector};
 use kube::{ResourceExt, api::ListParams};
 use serde_json::json;

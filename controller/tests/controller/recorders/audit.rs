@@ -1,10 +1,8 @@
 //! The audit log of a recorder group records count changes, pod creations and pod deletions, regardless of which
 //! replica made them.
 
-use controller::{
-    api::GroupKind,
-    rest::audit::{self, Entry},
-};
+use controller_api::GroupKind;
+use controller_rest::audit::{self, Entry};
 
 use super::kit::RecorderFixture;
 use crate::autoscaling::summarize;

@@ -1,6 +1,6 @@
 //! People can record during an upgrade, and a recording that cannot be stored is visible.
 
-use controller::api::Phase;
+use controller_api::Phase;
 use kube::ResourceExt;
 use serde_json::json;
 use testkit::MERGE;

@@ -1,6 +1,6 @@
 //! Recordings that are disturbed by a pod deletion, a crash or a missing bucket.
 
-use controller::api::Phase;
+use controller_api::Phase;
 use kube::{
     ResourceExt,
     api::{DeleteParams, ListParams},

@@ -2,7 +2,8 @@
 
 use std::{collections::BTreeMap, ops::Deref, time::Duration};
 
-use controller::{rest, validate::Defaults, webhook::Webhook};
+use controller_kubernetes::rest;
+use controller_objects::{validate::Defaults, webhook::Webhook};
 use k8s_openapi::api::core::v1::Pod;
 use kube::{
     ResourceExt,

@@ -1,6 +1,7 @@
 //! The normal lifecycle of a recorder group. `crash.rs` covers this lifecycle without webhook reports.
 
-use controller::{api::Phase, validate::Defaults};
+use controller_api::Phase;
+use controller_objects::validate::Defaults;
 use kube::{
     ResourceExt,
     api::{ListParams, Patch, PatchParams},

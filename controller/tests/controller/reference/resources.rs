@@ -1,6 +1,6 @@
 //! Generates `jitsi.md` from the schemas of the CRDs.
 
-use controller::api::{HostName, Jitsi, JitsiShard, ObjectName, PodSettings, RegionName, TimeText};
+use controller_api::{HostName, Jitsi, JitsiShard, ObjectName, PodSettings, RegionName, TimeText};
 use kube::CustomResourceExt;
 use schemars::schema_for;
 use serde_json::{Map, Value};

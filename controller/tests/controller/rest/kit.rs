@@ -9,13 +9,14 @@ use axum::{
     extract::ConnectInfo,
     http::{Request, StatusCode, header},
 };
-use controller::{
-    api::JitsiShard,
+use controller_api::JitsiShard;
+use controller_kubernetes::{
     apply::contains,
     metrics::Metrics,
-    rest::{Parts, Rest, Settings, auth::Guard, router},
-    validate::Defaults,
+    rest::{Parts, Rest, Settings, router},
 };
+use controller_objects::validate::Defaults;
+use controller_rest::auth::Guard;
 use jiff::Timestamp;
 use k8s_openapi::api::core::v1::Pod;
 use kube::{

@@ -6,7 +6,8 @@ use std::{
 };
 
 use axum::{Router, body::Body, http::Request, routing::get};
-use controller::rest::{Settings, auth::Guard, body, serve};
+use controller_kubernetes::rest::Settings;
+use controller_rest::{auth::Guard, body, serve};
 use futures_util::future::join_all;
 use serde_json::json;
 use tokio::{

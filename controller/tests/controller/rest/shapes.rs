@@ -1,13 +1,11 @@
 //! Compares responses field by field with hand-written documents in jitsi-autoscaler's format.
 
-use controller::{
-    api::{GroupKind, PROTECTED_UNTIL, RECONFIGURE_REQUESTED, REPORT},
-    plan::scaling::{Change, ScaleCause},
-    rest::{
-        audit::{self, Entry, Item},
-        instance::SIDECAR,
-        openapi,
-    },
+use controller_api::{GroupKind, PROTECTED_UNTIL, RECONFIGURE_REQUESTED, REPORT};
+use controller_kubernetes::rest::instance::SIDECAR;
+use controller_plan::scaling::{Change, ScaleCause};
+use controller_rest::{
+    audit::{self, Entry, Item},
+    openapi,
 };
 use kube::api::{Patch, PatchParams};
 use serde_json::json;

@@ -2,11 +2,10 @@
 
 use std::time::Duration;
 
-use controller::{
-    api::{DRAIN_SINCE, RECONFIGURE_REQUESTED, REPORT, SHUTDOWN_REQUESTED, SHUTDOWN_SINCE},
-    plan::report::{Busy, Report},
-    rest::{Settings, auth::Guard, instance::SIDECAR},
-};
+use controller_api::{DRAIN_SINCE, RECONFIGURE_REQUESTED, REPORT, SHUTDOWN_REQUESTED, SHUTDOWN_SINCE};
+use controller_kubernetes::rest::{Settings, instance::SIDECAR};
+use controller_plan::report::{Busy, Report};
+use controller_rest::auth::Guard;
 use kube::api::DeleteParams;
 use serde_json::{Value, json};
 

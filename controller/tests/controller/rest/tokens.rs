@@ -13,14 +13,10 @@ use axum::{
     http::{Request, header},
 };
 use clap::{Args, Command, FromArgMatches};
-use controller::{
-    cli::Run,
-    jwt::{self, Rules},
-    rest::{
-        Settings,
-        auth::{self, Fetch, Guard, KeyServer, Keys},
-    },
-};
+use controller::cli::Run;
+use controller_kubernetes::rest::Settings;
+use controller_objects::jwt::{self, Rules};
+use controller_rest::auth::{self, Fetch, Guard, KeyServer, Keys};
 use serde_json::{Value, json};
 
 use super::kit::{NODE_PEER, RestFixture, RestResponse};

@@ -1,7 +1,7 @@
 //! Writes through the REST API: values round-trip, fields of other managers are preserved, and invalid input is
 //! rejected.
 
-use controller::rest::MANAGER;
+use controller_kubernetes::rest::MANAGER;
 use kube::api::{Patch, PatchParams};
 use serde_json::{Value, json};
 

@@ -3,12 +3,9 @@
 
 use std::collections::BTreeSet;
 
-use controller::{
-    api::Phase,
-    apply::{LiveObjects, owned_kinds},
-    build::Kinds,
-    validate::Defaults,
-};
+use controller_api::Phase;
+use controller_kubernetes::apply::{LiveObjects, owned_kinds};
+use controller_objects::{build::Kinds, validate::Defaults};
 use k8s_openapi::api::core::v1::Node;
 use kube::{
     Api, ResourceExt,

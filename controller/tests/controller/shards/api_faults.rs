@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use controller::api::Phase;
+use controller_api::Phase;
 use k8s_openapi::api::events::v1::Event;
 use kube::ResourceExt;
 use serde_json::json;

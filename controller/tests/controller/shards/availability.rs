@@ -1,6 +1,6 @@
 //! A working shard stays in service, and a lost one is replaced.
 
-use controller::api::{Phase, ShardState};
+use controller_api::{Phase, ShardState};
 use k8s_openapi::api::core::v1::Pod;
 use kube::{ResourceExt, api::DeleteParams};
 use serde_json::json;

@@ -1,6 +1,6 @@
 //! Capacity moves from a shard to its replacement, and goes to meetings first.
 
-use controller::api::{GroupKind, Phase};
+use controller_api::{GroupKind, Phase};
 use kube::{ResourceExt, api::ListParams};
 use serde_json::json;
 use testkit::{ControlPlane, MERGE};

@@ -1,6 +1,6 @@
 //! Shards on nodes that are being drained.
 
-use controller::api::Phase;
+use controller_api::Phase;
 use k8s_openapi::api::{core::v1::Pod, policy::v1::PodDisruptionBudget};
 use kube::{
     ResourceExt,

@@ -1,6 +1,6 @@
 //! The defaults work beside a cluster's own policies and workloads, and the status says where they do not.
 
-use controller::api::GroupKind;
+use controller_api::GroupKind;
 use serde_json::json;
 use testkit::{ControlPlane, Fault};
 use tokio::time::{Instant, sleep};

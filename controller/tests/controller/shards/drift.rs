@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use axum::{Json, routing::post};
-use controller::api::Phase;
+use controller_api::Phase;
 use k8s_openapi::ByteString;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer, pem::PemObject};
 use serde_json::{Value, json};

@@ -1,6 +1,6 @@
 //! A shard keeps the images that it was created with.
 
-use controller::api::Phase;
+use controller_api::Phase;
 use kube::api::{DeleteParams, ListParams};
 use serde_json::json;
 use testkit::MERGE;

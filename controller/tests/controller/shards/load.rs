@@ -1,6 +1,6 @@
 //! Autoscaling of shards by load.
 
-use controller::api::{Phase, ShardState};
+use controller_api::{Phase, ShardState};
 use kube::api::{Patch, PatchParams};
 use serde_json::json;
 use tokio::time::sleep;

@@ -1,6 +1,6 @@
 //! Each shard keeps valid login values, and a changed login takes effect for all new rooms at once.
 
-use controller::api::Phase;
+use controller_api::Phase;
 use k8s_openapi::api::{
     apps::v1::StatefulSet,
     core::v1::{Secret, Service},

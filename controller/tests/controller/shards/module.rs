@@ -1,6 +1,6 @@
 //! The shard module reaches existing shards without interrupting a conference, and its key can be rotated.
 
-use controller::api::{Phase, SIGNALLING_REVISION};
+use controller_api::{Phase, SIGNALLING_REVISION};
 use serde_json::{Value, json};
 use testkit::MERGE;
 

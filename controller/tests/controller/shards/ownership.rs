@@ -2,11 +2,9 @@
 
 use std::collections::BTreeSet;
 
-use controller::{
-    api::Phase,
-    apply::{LiveObjects, owned_kinds},
-    build::Kinds,
-};
+use controller_api::Phase;
+use controller_kubernetes::apply::{LiveObjects, owned_kinds};
+use controller_objects::build::Kinds;
 use kube::{
     Api, ResourceExt,
     api::{ApiResource, DeleteParams, DynamicObject, GroupVersionKind, ObjectMeta, PostParams},
@@ -35,7 +33,7 @@ fn summary(objects: &[DynamicObject]) -> BTreeSet<String> {
         let kind = &object.types.as_ref().unwrap().kind;
         let owners: Vec<_> = object.owner_references().iter().map(|owner| (&owner.name, owner.controller)).collect();
         let content = if kind == "Secret" { &object.data["data"] } else { &object.data["spec"]["template"] };
-        format!("{kind} {} {owners:?} {}", object.name_any(), controller::build::checksum(content))
+        format!("{kind} {} {owners:?} {}", object.name_any(), controller_objects::build::checksum(content))
     };
     objects.iter().map(describe).collect()
 }

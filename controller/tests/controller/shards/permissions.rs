@@ -1,6 +1,6 @@
 //! The generated policies and roles admit the pods that need them, and no others.
 
-use controller::validate::Defaults;
+use controller_objects::validate::Defaults;
 use serde_json::{Value, json};
 use testkit::ControlPlane;
 

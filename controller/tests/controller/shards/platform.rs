@@ -1,6 +1,6 @@
 //! Settings and costs that matter to the tools around the controller.
 
-use controller::api::Phase;
+use controller_api::Phase;
 use kube::{ResourceExt, api::DeleteParams};
 use serde_json::json;
 use testkit::Fault;

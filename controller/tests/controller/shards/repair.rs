@@ -3,10 +3,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use controller::{
-    apply::{self, MANAGER},
-    build::Kinds,
-};
+use controller_kubernetes::apply::{self, MANAGER};
+use controller_objects::build::Kinds;
 use kube::api::GroupVersionKind;
 use serde_json::{Value, json};
 use testkit::JSON_PATCH;

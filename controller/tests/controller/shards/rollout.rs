@@ -1,9 +1,7 @@
 //! Changes take effect, and the status shows when they do not.
 
-use controller::{
-    api::{JitsiStatus, Phase},
-    status::holds,
-};
+use controller_api::{JitsiStatus, Phase};
+use controller_kubernetes::status::holds;
 use k8s_openapi::api::core::v1::Secret;
 use kube::api::{DeleteParams, ListParams, PostParams};
 use serde_json::{Value, json};

@@ -1,6 +1,6 @@
 //! A Jitsi is not ready while its HTTPRoute is missing or refused.
 
-use controller::validate::Defaults;
+use controller_objects::validate::Defaults;
 use serde_json::{Value, json};
 use testkit::{ControlPlane, MERGE};
 

@@ -1,6 +1,6 @@
 //! Failures that affect one shard. They must neither disturb its participants nor block its deletion forever.
 
-use controller::api::{JitsiShard, Phase, ShardState, ShardStatus};
+use controller_api::{JitsiShard, Phase, ShardState, ShardStatus};
 use k8s_openapi::api::{apps::v1::StatefulSet, core::v1::Service};
 use kube::api::{DeleteParams, Patch, PatchParams, PostParams};
 use serde_json::{Value, json};

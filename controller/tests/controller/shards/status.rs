@@ -1,6 +1,7 @@
 //! The status is accurate and complete from creation on, even when the API server rejects requests.
 
-use controller::{api::Phase, metrics::LoadSample};
+use controller_api::Phase;
+use controller_kubernetes::metrics::LoadSample;
 use serde_json::json;
 use testkit::{Fault, MERGE};
 

@@ -1,6 +1,7 @@
 //! A shard serves only if the proxies send rooms to it.
 
-use controller::{api::Phase, status::holds};
+use controller_api::Phase;
+use controller_kubernetes::status::holds;
 use serde_json::json;
 use tokio::time::sleep;
 

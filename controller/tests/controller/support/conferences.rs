@@ -6,11 +6,9 @@ use std::{
     time::Duration,
 };
 
-use controller::{
-    api::{JitsiShard, SHARD_LABEL, SHARD_STATE_LABEL, ShardState},
-    clients::PodClient,
-    plan::{drain::ProxyShard, report::Report, shard::JicofoStats, verdict::ProxyView},
-};
+use controller_api::{JitsiShard, SHARD_LABEL, SHARD_STATE_LABEL, ShardState};
+use controller_kubernetes::clients::PodClient;
+use controller_plan::{drain::ProxyShard, report::Report, shard::JicofoStats, verdict::ProxyView};
 use futures_util::{StreamExt, future::BoxFuture};
 use jiff::Timestamp;
 use k8s_openapi::api::core::v1::{Pod, Service};

@@ -2,7 +2,7 @@
 
 use std::{collections::BTreeMap, ops::Deref, time::Duration};
 
-use controller::api::{DRAIN_SINCE, GroupKind, GroupStatus, JitsiShard, SHUTDOWN_SINCE, STATE_LABEL};
+use controller_api::{DRAIN_SINCE, GroupKind, GroupStatus, JitsiShard, SHUTDOWN_SINCE, STATE_LABEL};
 use k8s_openapi::api::core::v1::Pod;
 use kube::{
     ResourceExt,

@@ -13,10 +13,8 @@ use std::{
     time::Duration,
 };
 
-use controller::{
-    clients::{BridgeClient, JicofoClient, JigasiClient},
-    plan::report::Report,
-};
+use controller_kubernetes::clients::{BridgeClient, JicofoClient, JigasiClient};
+use controller_plan::report::Report;
 use futures_util::future::BoxFuture;
 use k8s_openapi::api::core::v1::Pod;
 use kube::{ResourceExt, runtime::reflector::Store};

@@ -16,7 +16,8 @@ use axum::{
     extract::ConnectInfo,
     http::{Request, StatusCode},
 };
-use controller::{clients::recorder::Health, plan::report::Report};
+use controller_kubernetes::clients::recorder::Health;
+use controller_plan::report::Report;
 use jiff::Timestamp;
 use k8s_openapi::api::core::v1::Pod;
 use kube::{ResourceExt, runtime::reflector::Store};

@@ -60,13 +60,11 @@ label! {
 
 impl RequestOutcome {
     /// Outcomes that count as failures of the shard or the proxy, as opposed to the client.
-    #[doc(hidden)]
     pub const FAILED: [Self; 5] =
         [Self::ServerError, Self::ConnectFailed, Self::ShardTimeout, Self::ShardFailed, Self::Refused];
 
     /// Returns the outcome for the status code of a shard's final response.
     #[must_use]
-    #[doc(hidden)]
     pub fn from_status(status: u16) -> Self {
         match status {
             100..=199 => Self::Informational,

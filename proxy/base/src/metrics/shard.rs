@@ -32,7 +32,6 @@ pub struct Counters<L> {
 }
 
 impl<L: Label> Counters<L> {
-    #[doc(hidden)]
     pub fn new(counter: impl Fn(&'static str) -> IntCounter) -> Self {
         Self { counters: L::ALL.iter().map(|label| counter(label.as_str())).collect(), label: PhantomData }
     }
@@ -62,18 +61,13 @@ pub struct ShardMetrics {
     pub requests: Counters<RequestOutcome>,
     /// Attempts to open a tunnel.
     pub tunnels: Counters<TunnelOutcome>,
-    #[doc(hidden)]
     pub joins: Counters<JoinOutcome>,
-    #[doc(hidden)]
     pub joining: JoinRecorder,
     /// Participants' XMPP WebSockets that have ended. Not exported.
-    #[doc(hidden)]
     pub sessions_ended: AtomicU64,
     /// Those of them that the client closed first. Not exported.
-    #[doc(hidden)]
     pub sessions_left: AtomicU64,
     /// XMPP sessions that the shard has resumed. Not exported.
-    #[doc(hidden)]
     pub sessions_resumed: AtomicU64,
     /// Open tunnels.
     pub tunnels_open: IntGauge,
@@ -143,12 +137,10 @@ pub(crate) struct LastCheck {
 
 impl ShardMetrics {
     /// Records a sign of life of the shard's Prosody.
-    #[doc(hidden)]
     pub fn record_prosody_response(&self) {
         self.prosody_responses.fetch_add(1, Relaxed);
     }
 
-    #[doc(hidden)]
     pub fn prosody_responses(&self) -> u64 {
         self.prosody_responses.load(Relaxed)
     }
@@ -161,7 +153,6 @@ impl ShardMetrics {
         self.lock().last_check = Some(check);
     }
 
-    #[doc(hidden)]
     pub fn record_check_failure(&self, probe: ProbeKind, failure: CheckFailure) {
         // A failed connection to the agent has no effect on the shard's state.
         if probe != ProbeKind::Agent {
@@ -170,13 +161,11 @@ impl ShardMetrics {
     }
 
     /// Counts the result of a health check.
-    #[doc(hidden)]
     pub fn probed(&self, probe: ProbeKind, result: ProbeResult) {
         self.probes[probe as usize].inc(result);
     }
 
     /// Returns the time of the latest state change and the latest health check.
-    #[doc(hidden)]
     pub fn recent_status(&self) -> RecentStatus {
         self.lock().clone()
     }
@@ -202,7 +191,6 @@ impl ShardMetrics {
     }
 
     /// Counts a request, and records the time until the response head if there was one.
-    #[doc(hidden)]
     pub fn request_ended(&self, outcome: RequestOutcome, response_time: Option<Duration>) {
         self.requests.inc(outcome);
         if let Some(time) = response_time {

@@ -92,7 +92,6 @@ impl Discovery {
     }
 
     /// Like [`Self::spawn`], but also reports the shards' annotations.
-    #[doc(hidden)]
     pub fn spawn_with(
         config: &Shards,
         inputs: mpsc::Sender<ShardInput>,

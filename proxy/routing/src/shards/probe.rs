@@ -7,7 +7,6 @@
 
 mod agent;
 mod check;
-pub mod compat;
 mod diagnosis;
 mod error;
 mod pace;
@@ -86,7 +85,6 @@ impl Prober {
     ///
     /// Must be called within a tokio runtime. The checks stop when the handle or the sender of `shards` is dropped.
     #[must_use = "dropping the handle stops the health checks"]
-    #[doc(hidden)]
     pub fn spawn(
         config: &Probes,
         ports: ProbePorts,
@@ -118,7 +116,6 @@ impl ProberHandle {
         self.replace_with_ports(config, self.context.ports);
     }
 
-    #[doc(hidden)]
     pub fn replace_with_ports(&mut self, config: &Probes, ports: ProbePorts) {
         if self.config == *config && self.context.ports == ports {
             return;
