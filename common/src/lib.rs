@@ -6,13 +6,9 @@ pub mod build;
 pub mod error;
 pub mod http_server;
 pub mod log_filter;
-pub mod log_target;
 pub mod manual;
 pub mod metrics;
 pub mod net;
 pub mod random;
 pub mod status_page;
 pub mod text;
-
-#[cfg(test)]
-const LOG_PREFIX: &str = "program::part";

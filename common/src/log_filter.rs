@@ -14,19 +14,6 @@ const LEVELS: [(&str, &[&str]); 6] = [
 /// module name only if it contains an underscore or a path separator.
 const MODULES: [&str; 8] = ["common", "controller", "h2", "hyper", "kube", "pingora", "proxy", "rustls"];
 
-/// Log targets of earlier releases, and the modules that write their messages now.
-const MOVED_TARGETS: [(&str, &str); 9] = [
-    ("controller::reconcile::fleet", "controller::reconcile::groups"),
-    ("controller::reconcile::fleet::nodes", "controller::reconcile::nodes"),
-    ("controller::reconcile::jitsi::surroundings", "controller::reconcile::jitsi::shared_objects"),
-    ("proxy::app::files", "proxy::app::capacity"),
-    ("proxy::app::upkeep", "proxy::app::housekeeping"),
-    ("proxy::front", "proxy::request"),
-    ("proxy::request::forward::hooks", "proxy::request::forward::general::hooks"),
-    ("proxy::request::tls::keeper", "proxy::request::tls::cert_store"),
-    ("proxy::upgrade::take", "proxy::upgrade::predecessor"),
-];
-
 /// Converts a user's log filter to a `tracing` filter, such as `info` or `warn,proxy=debug`.
 ///
 /// # Errors
@@ -58,21 +45,7 @@ pub fn parse(text: &str) -> Result<String, String> {
         }
     };
 
-    let directives = text.split(',').map(directive).collect::<Result<Vec<_>, _>>()?;
-
-    // The user's own directives come last, so that they override the ones generated for moved log targets.
-    let mut all: Vec<_> = directives.iter().flat_map(|directive| for_moved_targets(directive)).collect();
-    all.extend(directives);
-    Ok(all.join(","))
-}
-
-/// Returns a copy of `directive` for each log target that has moved out of the module that `directive` names (see
-/// `MOVED_TARGETS`). Each copy names the new target, so that the filter still covers the same messages.
-fn for_moved_targets(directive: &str) -> impl Iterator<Item = String> {
-    let (module, rest) = directive.split_at(directive.find(['=', '[']).unwrap_or(directive.len()));
-    let has_left = move |(old, new): &(&str, &str)| old.starts_with(module) && !new.starts_with(module);
-
-    MOVED_TARGETS.into_iter().filter(has_left).map(move |(_, new)| format!("{new}{rest}"))
+    Ok(text.split(',').map(directive).collect::<Result<Vec<_>, _>>()?.join(","))
 }
 
 #[cfg(test)]
@@ -89,7 +62,6 @@ mod tests {
             ("warn,proxy=debug,hyper_util::client", "warn,proxy=debug,hyper_util::client"),
             ("proxy[{room=1}]=debug", "proxy[{room=1}]=debug"),
             ("proxy", "proxy"),
-            ("info,proxy::app::files=off", "proxy::app::capacity=off,info,proxy::app::files=off"),
             ("proxy::app=off", "proxy::app=off"),
             ("3", "3"),
             ("", ""),

@@ -8,9 +8,7 @@ use std::{
     path::{Path, PathBuf},
 };
 
-use testkit::repository::{file, find, read};
-
-use self::source::Source;
+use testkit::repository::{file, read};
 
 /// Layers from top to bottom. The members of a layer must not use each other.
 type Layers = &'static [&'static [&'static str]];
@@ -204,23 +202,5 @@ fn modules_import_only_from_lower_layers() {
         ("loadtest", LOADTEST),
     ] {
         check(imports(&file(name).join("src")), layers);
-    }
-}
-
-/// A target such as `proxy_routing::shards` would not match the filters that operators have written.
-#[test]
-fn internal_crates_log_with_the_targets_of_their_program() {
-    let crates = PROGRAMS.iter().flat_map(|(program, _)| internal_crates(program));
-
-    for path in crates.flat_map(|(_, directory)| find(directory.join("src"), "rs")) {
-        let source = Source::parse(&read(&path));
-        let is_macro = |name: &str| ["error", "warn", "info", "debug"].contains(&name);
-        let is_imported = source.bindings.values().any(|target| target[0] == "tracing" && is_macro(&target[1]));
-
-        let code: String = read(&path).split("#[cfg(test)]\nmod tests {").next().unwrap().split_whitespace().collect();
-        let mut calls = code.split("tracing::").filter_map(|rest| rest.split_once("!("));
-        let lacks_target = calls.any(|(name, arguments)| is_macro(name) && !arguments.starts_with("target:"));
-
-        assert!(!is_imported && !lacks_target, "{}: log with the macros of `common`", path.display());
     }
 }

@@ -102,7 +102,7 @@ pub async fn sweep(context: &Arc<Context>, namespace: Option<&str>) -> Infallibl
         if let Err(error) = round(context, namespace, adoption).await {
             // jibri-pod-controller exits on this error. This controller continues, because the next attempt may
             // succeed.
-            common::warn!(%error, "failed to check adopted recorders, retrying");
+            tracing::warn!(%error, "failed to check adopted recorders, retrying");
         }
         tokio::time::sleep(adoption.interval).await;
     }
@@ -150,11 +150,11 @@ async fn manage_recorder(context: &Context, pod: Pod, adoption: &Adoption) {
 
     match act(context, &pod, adoption, &one, step).await {
         Ok(()) => {
-            common::info!(pod = one.name, ?step, "isolated or deleted an adopted recorder during the periodic check");
+            tracing::info!(pod = one.name, ?step, "isolated or deleted an adopted recorder during the periodic check");
             context.events.publish(&pod.object_ref(&()), step.note(&one).as_slice()).await;
         }
         Err(error) if error.is_gone() => {}
-        Err(error) => common::warn!(%error, pod = one.name, "failed to isolate or delete an adopted recorder"),
+        Err(error) => tracing::warn!(%error, pod = one.name, "failed to isolate or delete an adopted recorder"),
     }
 }
 

@@ -200,11 +200,11 @@ pub async fn apply(
             ..PatchParams::apply(MANAGER).force()
         };
         let what = format!("apply {} {name}", kind.kind);
-        common::debug!(kind = kind.kind, name, "apply");
+        tracing::debug!(kind = kind.kind, name, "apply");
 
         let body = drift::request_body(&change.live, &change.desired);
         if live.has_calls && drift::would_admission_restart(&api, &change.live, &body).await {
-            common::info!(kind = kind.kind, name, "deferring a change, because admission would restart the pods");
+            tracing::info!(kind = kind.kind, name, "deferring a change, because admission would restart the pods");
             continue;
         }
 

@@ -57,7 +57,7 @@ pub async fn record(
     if let Err(error) = append(client, Some(leadership), shard, kind, &items).await
         && !error.is_lost()
     {
-        common::warn!(%error, shard = shard.name_any(), "failed to write the audit log");
+        tracing::warn!(%error, shard = shard.name_any(), "failed to write the audit log");
     }
 }
 

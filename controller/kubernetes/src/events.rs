@@ -33,7 +33,7 @@ impl Events {
         for note in notes {
             pass::restart_if_cached().await;
 
-            common::info!(
+            tracing::info!(
                 object = format!("{}/{}", about.kind.as_deref().unwrap_or(""), about.name.as_deref().unwrap_or("")),
                 reason = note.reason,
                 "{}",
@@ -58,8 +58,8 @@ impl Events {
             let published = self.leadership.write(Duration::from_secs(5), self.recorder.publish(&event, about)).await;
             match published {
                 Ok(Ok(())) => {}
-                Ok(Err(error)) => common::warn!(%error, reason = note.reason, "failed to publish event"),
-                Err(error) => common::warn!(%error, reason = note.reason, "failed to publish event"),
+                Ok(Err(error)) => tracing::warn!(%error, reason = note.reason, "failed to publish event"),
+                Err(error) => tracing::warn!(%error, reason = note.reason, "failed to publish event"),
             }
         }
     }

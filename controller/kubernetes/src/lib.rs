@@ -19,6 +19,3 @@ pub mod observe;
 pub mod reconcile;
 pub mod rest;
 pub mod status;
-
-/// The start of this crate's log targets. See `common::log_target`.
-const LOG_PREFIX: &str = "controller";

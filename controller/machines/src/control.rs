@@ -100,7 +100,7 @@ pub async fn run(groups: Arc<Groups>, shutdown: impl Future<Output = ()>) {
         }
     };
     if timeout(SHUTDOWN_TIMEOUT, wait).await.is_err() {
-        common::warn!(calls = control.calls.len(), "cancelling calls to the clouds; the next start resolves them");
+        tracing::warn!(calls = control.calls.len(), "cancelling calls to the clouds; the next start resolves them");
     }
 
     control.calls.shutdown().await;
@@ -167,7 +167,7 @@ impl Control {
                     }
                 }
                 Err(Error::NotFound) => {}
-                Err(error) => common::error!(%error, "failed to store the state; nothing is launched"),
+                Err(error) => tracing::error!(%error, "failed to store the state; nothing is launched"),
             }
         }
     }
@@ -204,7 +204,7 @@ impl Control {
         };
         self.count(&cloud, call, result.as_ref().err());
         if let Err(error) = &result {
-            common::warn!(group, machine, %error, "failed to {call} machine");
+            tracing::warn!(group, machine, %error, "failed to {call} machine");
         }
 
         let outcome = match result {

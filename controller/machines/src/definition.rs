@@ -208,7 +208,7 @@ impl Definition {
     /// Logs a warning for each setting that jitsi-autoscaler accepts but that is probably a mistake.
     pub(crate) fn log_warnings(&self, defaults: &GroupDefaults) {
         for warning in self.resolve(defaults).1.warnings {
-            common::warn!(group = self.name, field = warning.path, advice = warning.msg, "questionable group setting");
+            tracing::warn!(group = self.name, field = warning.path, advice = warning.msg, "questionable group setting");
         }
     }
 

@@ -98,7 +98,7 @@ impl Groups {
         let store = Store::open(&settings.state_directory).map_err(Error::Storage)?;
         let mut contents = store.load().map_err(Error::Storage)?;
         for error in contents.damaged.values() {
-            common::error!(
+            tracing::error!(
                 error,
                 "state file is damaged; its group is not managed until the file is repaired or removed"
             );
@@ -127,12 +127,12 @@ impl Groups {
             Ok(definitions) if is_empty && !definitions.is_empty() => {
                 contents.groups = definitions.into_iter().map(|one| StoredGroup::new(one, true)).collect();
                 groups.store.import(&contents.groups).map_err(Error::Storage)?;
-                common::info!(groups = contents.groups.len(), "loaded the groups file");
+                tracing::info!(groups = contents.groups.len(), "loaded the groups file");
             }
             Ok(definitions) if definitions.is_empty() => {}
-            Ok(_) => common::info!("using the stored groups; POST /groups/actions/reset loads the groups file again"),
+            Ok(_) => tracing::info!("using the stored groups; POST /groups/actions/reset loads the groups file again"),
             Err(error) if is_empty => return Err(error),
-            Err(error) => common::error!(%error, "groups file is invalid; using the stored groups"),
+            Err(error) => tracing::error!(%error, "groups file is invalid; using the stored groups"),
         }
 
         for stored in contents.groups {
@@ -196,7 +196,7 @@ impl Groups {
     pub(crate) fn note_unknown_group(&self, name: &str) {
         let mut unknown = self.unknown_groups.lock();
         if unknown.len() < MAX_GROUPS && unknown.insert(name.to_owned()) {
-            common::warn!(group = name, "a sidecar reports for a group that does not exist");
+            tracing::warn!(group = name, "a sidecar reports for a group that does not exist");
         }
     }
 

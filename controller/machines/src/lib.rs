@@ -24,6 +24,3 @@ pub use self::{
     group::Group,
     groups::{Groups, Settings},
 };
-
-/// The start of this crate's log targets. See `common::log_target`.
-const LOG_PREFIX: &str = "controller::machines";

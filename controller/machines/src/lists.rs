@@ -74,7 +74,7 @@ impl Lists {
     /// blocking I/O.
     pub(super) fn load(groups: &Groups) -> Self {
         let stored = groups.store.load_locations().map_err(|error| {
-            common::error!(error, "state file is damaged; orphans are found only where groups exist");
+            tracing::error!(error, "state file is damaged; orphans are found only where groups exist");
             groups.mark_damaged("../scopes.json", error);
         });
         let stored = stored.ok();
@@ -145,7 +145,7 @@ impl Lists {
         let content = current.clone();
         match groups.write(groups.lock().await, move |groups| groups.store.save_locations(&content)).await {
             Ok(()) => *stored = current,
-            Err(error) => common::error!(%error, "failed to store the state"),
+            Err(error) => tracing::error!(%error, "failed to store the state"),
         }
     }
 
@@ -170,7 +170,7 @@ impl Lists {
                     by_group.entry(group).or_default().insert(id, Listed { name, ours, power });
                 }
             }
-            Err(error) => common::warn!(
+            Err(error) => tracing::warn!(
                 cloud,
                 region = scope.region,
                 %error,
@@ -203,7 +203,7 @@ impl Lists {
             unclaimed.filter(|(_, one)| one.ours && one.power != Power::Terminating).map(|(id, _)| id).collect();
         if !orphans.is_subset(&state.orphans) {
             let ids: Vec<_> = orphans.iter().take(MAX_LOGGED_ORPHANS).collect();
-            common::warn!(
+            tracing::warn!(
                 cloud,
                 region = scope.region,
                 count = orphans.len(),

@@ -81,7 +81,7 @@ impl MachineBackend {
         });
 
         if let Some(definition) = update.await? {
-            common::info!(group = name, "changed a group");
+            tracing::info!(group = name, "changed a group");
             definition.log_warnings(&self.groups.settings.defaults);
         }
         Ok(())
@@ -89,7 +89,7 @@ impl MachineBackend {
 
     async fn create(&self, definition: Definition, keep_existing: bool) -> Result<(), Refusal> {
         self.groups.create(definition.clone(), keep_existing).await?;
-        common::info!(group = definition.name, "created a group");
+        tracing::info!(group = definition.name, "created a group");
         definition.log_warnings(&self.groups.settings.defaults);
         Ok(())
     }
@@ -201,7 +201,7 @@ impl Backend for MachineBackend {
     fn sidecar_refused(&self, refusal: &Refusal, address: Option<IpAddr>) {
         if self.groups.note_unattributed_message() {
             let address = address.map(tracing::field::display);
-            common::warn!(address, reason = %refusal, "refused a sidecar's token; machines that do not report are kept");
+            tracing::warn!(address, reason = %refusal, "refused a sidecar's token; machines that do not report are kept");
         }
     }
 
@@ -263,7 +263,7 @@ impl Backend for MachineBackend {
     fn delete<'a>(&'a self, name: &'a str) -> Pending<'a, ()> {
         Box::pin(async move {
             match self.groups.remove(name).await {
-                Ok(()) => common::info!(group = name, "deleted a group"),
+                Ok(()) => tracing::info!(group = name, "deleted a group"),
                 // jitsi-autoscaler also succeeds for a missing group.
                 Err(Error::NotFound) => {}
                 Err(Error::Conflict(_)) => {
@@ -294,7 +294,7 @@ impl Backend for MachineBackend {
             });
             let machines = update.await?;
 
-            common::info!(group = name, machines, "replacing all machines");
+            tracing::info!(group = name, machines, "replacing all machines");
             Ok(())
         })
     }

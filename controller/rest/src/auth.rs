@@ -91,19 +91,19 @@ pub fn server(base: &str, ttl: Duration) -> anyhow::Result<Keys> {
 /// Logs a message at startup if the API accepts all clients without authentication, or if it rejects all clients.
 pub fn announce(guard: &Guard) {
     match guard {
-        Guard::Open => common::warn!(
+        Guard::Open => tracing::warn!(
             "PROTECTED_API is off: any client that reaches the REST port can change groups and submit instance reports"
         ),
-        Guard::Tokens(Keys::None, ..) => common::info!(
+        Guard::Tokens(Keys::None, ..) => tracing::info!(
             "no public key is configured (--asap-pub-key-base-url or --asap-pub-key-file): \
              the REST API returns 401 to all clients"
         ),
         Guard::Tokens(Keys::File(file), _, sidecars) => {
             if let Err(KeyError::Unreachable(why)) = file.get(jiff::Timestamp::UNIX_EPOCH) {
-                common::warn!("--asap-pub-key-file: {why}; the REST API returns 503 until the file is corrected");
+                tracing::warn!("--asap-pub-key-file: {why}; the REST API returns 503 until the file is corrected");
             }
             if sidecars.locks_out_operators(file, jiff::Timestamp::UNIX_EPOCH) {
-                common::warn!(
+                tracing::warn!(
                     "--asap-pub-key-file has only keys of --sidecar-key-file, so operators get 403; use two keys"
                 );
             }

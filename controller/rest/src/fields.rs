@@ -215,7 +215,7 @@ impl<'a> Fields<'a> {
         let others: Vec<_> =
             self.others(known).keys().take(10).map(|field| format!("{:.64}", self.path(field))).collect();
         if !others.is_empty() {
-            common::warn!(fields = ?others, "these fields of a group have no effect here");
+            tracing::warn!(fields = ?others, "these fields of a group have no effect here");
         }
     }
 

@@ -31,9 +31,6 @@ use tokio::sync::Semaphore;
 
 use self::{auth::Scope, backend::Backend};
 
-/// The start of this crate's log targets. See `common::log_target`.
-const LOG_PREFIX: &str = "controller::rest";
-
 /// Returns the routes of jitsi-autoscaler's API for any backend.
 pub fn routes(backend: Arc<dyn Backend>) -> Router {
     routes_with(backend, Router::new())

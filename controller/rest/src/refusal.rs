@@ -110,7 +110,7 @@ impl IntoResponse for Refusal {
             Self::Invalid(errors) => (status, Json(json!({ "errors": errors }))).into_response(),
             Self::Wrong(why) => (status, Json(json!({ "errors": [why] }))).into_response(),
             Self::Failed(why) => {
-                common::warn!(why, "REST request failed");
+                tracing::warn!(why, "REST request failed");
                 (status, Json(json!({ "save": false, "error": why }))).into_response()
             }
             Self::Unavailable(why) => {

@@ -73,7 +73,7 @@ async fn deliver(
     {
         metrics.reconfigured(!report.reconfigure_failed());
         if report.reconfigure_failed() {
-            common::warn!(
+            tracing::warn!(
                 instance = report.details.instance_id,
                 reason = SCRIPT_FAILED,
                 "cannot reconfigure an instance"

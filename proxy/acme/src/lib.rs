@@ -31,9 +31,6 @@ use tokio::{
 use self::{renewer::Renewer, report::Reporter};
 pub use self::{report::AcmeMetrics, settings::Settings};
 
-/// The start of this crate's log targets. See `common::log_target`.
-const LOG_PREFIX: &str = "proxy::acme";
-
 /// Time for which an exiting process waits for a certificate that is being issued.
 const EXIT_TIMEOUT: Duration = Duration::from_secs(3);
 

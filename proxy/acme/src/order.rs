@@ -101,7 +101,7 @@ impl Order {
                 return Err(error.into());
             }
             // The email address is optional, so its rejection must not prevent a renewal.
-            common::warn!("cannot register tls.acme.email: {}", Failure::from(error).message);
+            tracing::warn!("cannot register tls.acme.email: {}", Failure::from(error).message);
         }
 
         let identifiers = [Identifier::Dns(domain.subject.name())];

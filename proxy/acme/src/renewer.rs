@@ -182,13 +182,13 @@ impl Renewer {
 
         match window.map(|window| window.map(|window| issued.renew_within(window))) {
             Ok(Some(time)) if domain.suggested != Some(time) => {
-                common::info!(domains, renewal = %format_time(time), "following the authority's renewal information");
+                tracing::info!(domains, renewal = %format_time(time), "following the authority's renewal information");
                 domain.suggested = Some(time);
                 self.history.reschedule(&domain.subject, issued.start(), time);
                 self.history_changed = true;
             }
             Ok(_) => {}
-            Err(failure) => common::warn!(domains, "ACME: cannot fetch renewal information: {}", failure.message),
+            Err(failure) => tracing::warn!(domains, "ACME: cannot fetch renewal information: {}", failure.message),
         }
         true
     }
@@ -203,7 +203,7 @@ impl Renewer {
     ) -> Result<Option<Issued>, Failure> {
         let subject = &domain.subject;
         self.begin(subject, Stage::Request).await?;
-        common::info!(
+        tracing::info!(
             domains = %subject.name(), directory = %subject.directory,
             "ordering a certificate; configuring tls.acme accepts the authority's terms of service"
         );

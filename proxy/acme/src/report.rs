@@ -88,7 +88,7 @@ impl Reporter {
             let issued = domain.certificate.as_deref();
             let error = storage_error.clone().or_else(|| self.order_error(domain, history, now));
             if let Some(error) = error.as_ref().filter(|error| Some(*error) != self.errors.get(&name)) {
-                common::error!(domains = %name, "ACME: {error}");
+                tracing::error!(domains = %name, "ACME: {error}");
                 let severity = if issued.is_some() { Severity::Warn } else { Severity::Bad };
                 self.shared.routing.events.record(Category::Proxy, severity, None, format!("ACME: {name}: {error}"));
             }
@@ -133,7 +133,7 @@ impl Reporter {
         self.metrics.orders.inc(Success::Ok);
         let domains = issued.certificate.names.join(", ");
         let expires = format_time(issued.certificate.not_after);
-        common::info!(domains, %expires, renewal = %format_time(issued.renew_at()), "certificate issued");
+        tracing::info!(domains, %expires, renewal = %format_time(issued.renew_at()), "certificate issued");
 
         let text = format!("a certificate valid until {expires} was issued for {domains}");
         self.shared.routing.events.record(Category::Proxy, Severity::Good, None, text);

@@ -66,7 +66,7 @@ fn read_certificates(directory: &Path) -> Vec<Issued> {
         match certificate::read(&path).and_then(Issued::parse) {
             Ok(issued) => return Some(issued),
             Err(CertificateError::Unreadable(error)) if error.kind() == ErrorKind::NotFound => {}
-            Err(error) => common::warn!("ignoring a stored certificate: {} {error}", path.display()),
+            Err(error) => tracing::warn!("ignoring a stored certificate: {} {error}", path.display()),
         }
         None
     };
@@ -117,7 +117,7 @@ impl Store {
         };
 
         parsed
-            .inspect_err(|error| common::warn!("ignoring past orders: {} {error}", path.display()))
+            .inspect_err(|error| tracing::warn!("ignoring past orders: {} {error}", path.display()))
             .unwrap_or_default()
     }
 
@@ -182,7 +182,7 @@ impl Store {
             Err(error) if error.is_missing() => {}
             Err(error) if settings.account_key.is_some() => return Err(format!("{} {error}", path.display())),
             Err(error) => {
-                common::warn!("replacing the account key: {} {error}", path.display());
+                tracing::warn!("replacing the account key: {} {error}", path.display());
                 let _ = fs::rename(&path, path.with_extension("key.damaged"));
             }
         }
@@ -190,7 +190,7 @@ impl Store {
         let key = rcgen::KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256)
             .map_err(|error| format!("cannot generate an account key: {error}"))?;
         self.write(&path, key.serialize_pem().as_bytes())?;
-        common::info!(file = %path.display(), "created an ACME account key");
+        tracing::info!(file = %path.display(), "created an ACME account key");
 
         AccountKey::read(&path).map_err(|error| format!("{} {error}", path.display()))
     }

@@ -57,9 +57,9 @@ impl<T: Carry + Sync> Owner for T {
         }
 
         if ignored > 0 {
-            common::warn!(section = T::SECTION, ignored, "ignored state that this release does not understand");
+            tracing::warn!(section = T::SECTION, ignored, "ignored state that this release does not understand");
         }
-        common::debug!(section = T::SECTION, items = items.len(), "received state from the old process");
+        tracing::debug!(section = T::SECTION, items = items.len(), "received state from the old process");
         self.import(items, clock);
     }
 }
@@ -79,7 +79,7 @@ pub(crate) fn encode(items: &[impl Serialize]) -> Vec<u8> {
 
     for item in items {
         if let Err(error) = serde_json::to_writer(&mut lines, item) {
-            common::error!(%error, "cannot encode state for the next process");
+            tracing::error!(%error, "cannot encode state for the next process");
         }
         lines.push(b'\n');
     }

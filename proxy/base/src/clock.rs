@@ -137,7 +137,7 @@ impl Clock {
         }
 
         if percent != NORMAL_RATE {
-            common::warn!(
+            tracing::warn!(
                 behind_s = behind.as_secs(),
                 ahead_s = ahead.as_secs(),
                 "the wall clock jumped or this machine was suspended; adjusting gradually (a restart adjusts at once)"

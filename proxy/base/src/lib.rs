@@ -18,6 +18,3 @@ pub mod prediction;
 pub mod readiness;
 pub mod socket_options;
 pub mod stream;
-
-/// The start of this crate's log targets. See `common::log_target`.
-const LOG_PREFIX: &str = "proxy";

@@ -89,7 +89,7 @@ impl Tasks {
     /// Fails the liveness check permanently, because a task that the process needs has ended.
     pub fn fail(&self, name: &str) {
         self.state().failure.get_or_insert_with(|| name.to_owned());
-        common::error!(task = name, "essential task failed, the process must be restarted");
+        tracing::error!(task = name, "essential task failed, the process must be restarted");
     }
 
     /// Runs a future under stall detection. If it panics, logs the panic and returns `None`.
@@ -113,7 +113,7 @@ impl Tasks {
         async move {
             while self.run(&name, start()).await.is_none() {
                 tokio::time::sleep(RESTART_DELAY).await;
-                common::warn!(task = name, "restarting task");
+                tracing::warn!(task = name, "restarting task");
             }
         }
     }
@@ -172,7 +172,7 @@ impl Tasks {
     fn panicked(&self, name: &str, panic: &(dyn Any + Send)) {
         self.state().panics += 1;
         let message = panic.downcast_ref::<&str>().copied().or_else(|| panic.downcast_ref().map(String::as_str));
-        common::error!(task = name, panic = message, "task panicked");
+        tracing::error!(task = name, panic = message, "task panicked");
     }
 
     fn state(&self) -> MutexGuard<'_, State> {

@@ -36,7 +36,7 @@ impl LocalError {
     pub fn record(self, address: SocketAddr) -> io::Error {
         COUNT.fetch_add(1, Relaxed);
         if let Some(times) = THROTTLE.due(Instant::now()) {
-            common::error!(%address, times, "a connection failed for a local reason: {self}");
+            tracing::error!(%address, times, "a connection failed for a local reason: {self}");
         }
         io::Error::other(self)
     }

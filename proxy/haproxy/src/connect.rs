@@ -81,7 +81,7 @@ pub(super) async fn accept(connector: Arc<Connector>, listener: Arc<TcpListener>
             }
             Err(error) => {
                 if let Some(times) = log_throttle.due(Instant::now()) {
-                    common::warn!(%error, times, "failed to accept a connection from HAProxy");
+                    tracing::warn!(%error, times, "failed to accept a connection from HAProxy");
                 }
                 sleep(ACCEPT_RETRY_DELAY).await;
             }
@@ -106,7 +106,7 @@ pub(super) async fn dial(connector: Arc<Connector>, peer: HaproxyPeer, address: 
             Err(error) => {
                 let error = error.to_string();
                 if last_error.as_ref() != Some(&error) {
-                    common::warn!(peer = %peer.name, %address, %error, "failed to connect to HAProxy, retrying");
+                    tracing::warn!(peer = %peer.name, %address, %error, "failed to connect to HAProxy, retrying");
                 }
                 last_error = Some(error);
             }
@@ -120,7 +120,7 @@ pub(super) async fn dial(connector: Arc<Connector>, peer: HaproxyPeer, address: 
 impl Connector {
     fn refuse(&self, from: SocketAddr, why: HaproxyRefusal, detail: &str) {
         self.metrics.refusals.inc(why);
-        common::warn!(%from, "rejected HAProxy peer: {detail}");
+        tracing::warn!(%from, "rejected HAProxy peer: {detail}");
     }
 
     async fn handle_inbound(&self, mut stream: TcpStream, from: SocketAddr) {

@@ -43,9 +43,6 @@ use tokio::{
 use self::metrics::PeeringMetrics;
 pub(crate) use crate::table::UpdateOutcome;
 
-/// The start of this crate's log targets. See `common::log_target`.
-const LOG_PREFIX: &str = "proxy::haproxy";
-
 /// Capacity of the queue that notifies the peering task of routed requests, which may have to be reported to HAProxy.
 /// When the queue is full, notifications are dropped and counted.
 const MAX_QUEUED_USES: usize = 4_096;

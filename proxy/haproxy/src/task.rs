@@ -180,7 +180,7 @@ impl Task {
                 // The link is already gone if a newer connection replaced it.
                 let Some(at) = self.links.iter().position(|link| link.number == number) else { return };
                 let Peer { name: peer, .. } = self.links.remove(at);
-                common::warn!(peer, "connection to HAProxy closed: {end}");
+                tracing::warn!(peer, "connection to HAProxy closed: {end}");
 
                 let now = unix_millis(self.parts.clock.now());
                 if let Some(view) = self.peers.get_mut(&peer) {
@@ -195,7 +195,7 @@ impl Task {
 
     fn up(&mut self, number: u64, up: Up) {
         let Up { peer, address, dialled, commands } = up;
-        common::info!(peer, %address, dialled, "connected to HAProxy, receiving its stick table");
+        tracing::info!(peer, %address, dialled, "connected to HAProxy, receiving its stick table");
 
         // If this peer is already connected, close the older connection and keep the new one (doc/peers.txt).
         self.links.retain(|link| {
@@ -243,7 +243,7 @@ impl Task {
                 // the resync as complete, so that no further one is requested.
                 link.end_resync(true);
                 let table = &self.parts.config.table;
-                common::error!(peer = link.name, table, "cannot learn rooms from HAProxy's table: {why}");
+                tracing::error!(peer = link.name, table, "cannot learn rooms from HAProxy's table: {why}");
                 if let Some(view) = view {
                     view.problem = Some(format!("table {table}: {why}"));
                 }
@@ -266,7 +266,7 @@ impl Task {
                     let _ = link.commands.send(Command::SendUpdates(updates.into()));
                 }
                 if first {
-                    common::info!(peer = link.name, rooms = self.table.len(), "received HAProxy's stick table");
+                    tracing::info!(peer = link.name, rooms = self.table.len(), "received HAProxy's stick table");
                 }
 
                 // Startup admits clients as soon as `learned` is published, so every room must be pinned first.
@@ -276,7 +276,7 @@ impl Task {
             }
             Event::ResyncRequested => {
                 let updates = self.table.updates_for_resync(true, now);
-                common::info!(peer = link.name, entries = updates.len(), "HAProxy requested a full resync");
+                tracing::info!(peer = link.name, entries = updates.len(), "HAProxy requested a full resync");
                 let _ = link.commands.send(Command::SendUpdates(updates.into()));
                 let _ = link.commands.send(Command::EndResync);
             }
@@ -293,7 +293,7 @@ impl Task {
                 if self.logged_servers.len() < MAX_LOGGED && self.logged_servers.insert(update.server.clone()) =>
             {
                 let Server { id, text } = &update.server;
-                common::warn!(
+                tracing::warn!(
                     id,
                     server = text.as_deref().unwrap_or("(none)"),
                     "HAProxy routes rooms to a server that matches no shard; map it to a shard in haproxy.servers"
@@ -304,11 +304,11 @@ impl Task {
                 let key = String::from_utf8_lossy(&update.key).into_owned();
                 let problem =
                     if update.truncated { "is truncated to the table's len" } else { "is not a valid room name" };
-                common::warn!(key, cut = update.truncated, "key in HAProxy's table {problem}");
+                tracing::warn!(key, cut = update.truncated, "key in HAProxy's table {problem}");
             }
             UpdateOutcome::Split => {
                 let key = String::from_utf8_lossy(&update.key).into_owned();
-                common::debug!(key, "HAProxy maps two spellings of the same room name to different shards");
+                tracing::debug!(key, "HAProxy maps two spellings of the same room name to different shards");
             }
             _ => {}
         }

@@ -184,7 +184,7 @@ fn warn_if_failed(shared: &ProxyState, ended: &EndedRequest<'_>) {
     {
         let shard = shard_name(ended.routed);
         let status = ended.served.status;
-        common::warn!(client = %ended.client, shard, route = ended.route, status, times, "request failed: {error}");
+        tracing::warn!(client = %ended.client, shard, route = ended.route, status, times, "request failed: {error}");
     }
 }
 

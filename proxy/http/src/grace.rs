@@ -40,7 +40,7 @@ pub(super) async fn wait_for_shard(
 
     let _waiting = GaugeGuard::new(gauge);
     let mut deadline = Instant::now() + settings.grace + EXTRA_DELAY;
-    common::debug!(room = room_of(routing, target).map(tracing::field::display), "request waits for its room's shard");
+    tracing::debug!(room = room_of(routing, target).map(tracing::field::display), "request waits for its room's shard");
 
     loop {
         sleep(POLL_INTERVAL).await;

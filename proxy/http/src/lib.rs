@@ -27,6 +27,3 @@ mod upstream;
 pub mod workers;
 
 pub use self::shared::ProxyState;
-
-/// The start of this crate's log targets. See `common::log_target`.
-const LOG_PREFIX: &str = "proxy::request";

@@ -34,12 +34,12 @@ fn report(shared: &ProxyState, Refreshed { field, result }: Refreshed) {
     shared.metrics.routes.list_reloaded(field, result.is_ok().into());
     match result {
         Ok(entries) => {
-            common::info!(entries, "{field} reloaded");
+            tracing::info!(entries, "{field} reloaded");
             shared.routing.events.record(Category::Proxy, Severity::Info, None, format!("{field} was reloaded"));
         }
         Err(error) => {
             let text = format!("{field} is unusable, so the previous list remains active: {error}");
-            common::error!("{text}");
+            tracing::error!("{text}");
             shared.routing.events.record(Category::Proxy, Severity::Bad, None, text);
         }
     }

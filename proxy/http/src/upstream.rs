@@ -68,7 +68,7 @@ pub(crate) async fn dial(
             }
             Err(Failure::Final(refusal)) => return Err(refusal),
             Err(Failure::Retryable(reason)) => {
-                common::debug!(%address, attempt = attempts.count(), "connect failed: {reason}");
+                tracing::debug!(%address, attempt = attempts.count(), "connect failed: {reason}");
 
                 on_failure(routed);
                 fail_over(shared, routed, permit, attempts)?;
@@ -204,6 +204,6 @@ pub(crate) fn set_keepalive_for_shard_health(tunnel: &TcpStream, shard_health: H
     let result = result.and(socket.set_tcp_user_timeout(Some(if down { SHARD_DOWN_USER_TIMEOUT } else { limit })));
 
     if let Err(error) = result {
-        common::debug!("failed to configure TCP keepalive for a tunnel: {error}");
+        tracing::debug!("failed to configure TCP keepalive for a tunnel: {error}");
     }
 }

@@ -104,7 +104,7 @@ impl Sources {
 
         for (these, others, what) in [(&*before, &bridges, "removed"), (&bridges, &*before, "added")] {
             for (name, address) in these.iter().filter(|(name, address)| others.get(*name) != Some(address)) {
-                common::info!(bridge = name.as_str(), %address, "bridge {what}");
+                tracing::info!(bridge = name.as_str(), %address, "bridge {what}");
             }
         }
 

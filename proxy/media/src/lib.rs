@@ -31,9 +31,6 @@ use self::{
     state::StateFile,
 };
 
-/// The start of this crate's log targets. See `common::log_target`.
-const LOG_PREFIX: &str = "proxy::media";
-
 const SWEEP_INTERVAL: Duration = Duration::from_millis(250);
 /// Interval between attempts to bind the port while the previous process releases it. No media is relayed meanwhile.
 const BIND_RETRY_INTERVAL: Duration = Duration::from_millis(5);
@@ -120,7 +117,7 @@ impl MediaRouter {
 
         let task = tokio::spawn(TASKS.essential("media router", async move {
             if let Err(error) = run(configured, sweeps, port, &parts).await {
-                common::error!("media.listen: {error}; no media is routed until the next start or upgrade");
+                tracing::error!("media.listen: {error}; no media is routed until the next start or upgrade");
                 parts.readiness.set_media(Some(error.to_string()));
                 TASKS.fail("media router");
             }
@@ -139,7 +136,7 @@ impl MediaRouter {
     pub async fn drain(&self, delay: Duration, open_relays: impl Fn() -> usize) {
         let limit = self.config.borrow().drain;
         let open = || self.metrics.view().map_or(0, |view| view.bridges.iter().map(|bridge| bridge.open).sum());
-        common::info!(flows = open(), relays = open_relays(), ?limit, "draining media, waiting for all flows to end");
+        tracing::info!(flows = open(), relays = open_relays(), ?limit, "draining media, waiting for all flows to end");
 
         let is_busy = || open() > 0_usize || open_relays() > 0;
         let ended = async {
@@ -155,7 +152,7 @@ impl MediaRouter {
             }
         };
         if tokio::time::timeout(limit, ended).await.is_err() && is_busy() {
-            common::warn!(flows = open(), relays = open_relays(), "media.drain expired, exiting with open flows");
+            tracing::warn!(flows = open(), relays = open_relays(), "media.drain expired, exiting with open flows");
         }
     }
 
@@ -196,7 +193,7 @@ async fn run(
     sources.apply(&flows, readiness);
 
     let threads = Threads::start(relays)?;
-    common::info!(listen = %config.listen, threads = public.len(), restored, "routing media");
+    tracing::info!(listen = %config.listen, threads = public.len(), restored, "routing media");
 
     let mut sweep = tokio::time::interval(SWEEP_INTERVAL);
     sweep.set_missed_tick_behavior(MissedTickBehavior::Delay);

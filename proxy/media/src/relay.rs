@@ -96,7 +96,7 @@ impl BridgeSockets {
             && error.kind() != io::ErrorKind::AddrInUse
             && let Some(times) = self.failures.due(Instant::now())
         {
-            common::error!(%bridge, times, "media: cannot create a socket for a flow: {error}");
+            tracing::error!(%bridge, times, "media: cannot create a socket for a flow: {error}");
         }
 
         let socket = Arc::new(socket?);

@@ -73,7 +73,7 @@ pub(super) fn public(address: SocketAddr, count: usize, freebind: bool) -> io::R
 
     let sockets = (0..count).map(|_| bind(address, true, freebind)).collect::<io::Result<Vec<_>>>()?;
     if let Some(Ok(granted @ ..SOCKET_BUFFER_SIZE)) = sockets.first().map(Socket::recv_buffer_size) {
-        common::warn!(
+        tracing::warn!(
             granted,
             "bursts of media may be lost: raise net.core.rmem_max and wmem_max to {SOCKET_BUFFER_SIZE}"
         );

@@ -43,7 +43,7 @@ impl StateFile {
         load(path).unwrap_or_else(|error| {
             let backup = path.with_added_extension("bad");
             let kept = if fs::rename(path, &backup).is_ok() { &backup } else { path };
-            common::warn!(file = %kept.display(), "media.state cannot be read, starting without flows: {error}");
+            tracing::warn!(file = %kept.display(), "media.state cannot be read, starting without flows: {error}");
             Saved::default()
         })
     }
@@ -69,7 +69,7 @@ impl StateFile {
         if let Err(error) = &written {
             self.metrics.state_failures.inc();
             if !self.failing {
-                common::error!(file = %path.display(), "media.state cannot be written, so a restart interrupts calls: {error}");
+                tracing::error!(file = %path.display(), "media.state cannot be written, so a restart interrupts calls: {error}");
             }
         }
         self.failing = written.is_err();

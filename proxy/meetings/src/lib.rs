@@ -10,6 +10,3 @@ mod meeting_hooks;
 pub mod meetings;
 pub mod shard_module;
 pub mod xmpp;
-
-/// The start of this crate's log targets. See `common::log_target`.
-const LOG_PREFIX: &str = "proxy";

@@ -160,7 +160,7 @@ impl Modules {
         };
 
         let is_kept = self.would_keep_rules(room, Some(rules), &destinations);
-        common::debug!(%room, is_kept, ?destinations, "compared a client's rules with the room's record");
+        tracing::debug!(%room, is_kept, ?destinations, "compared a client's rules with the room's record");
         is_kept
     }
 
@@ -185,7 +185,7 @@ impl Modules {
             Evidence { moved, pins_incomplete_since: gaps.pins, record_missed: gaps.records, record, has_module };
         let rules = evidence.rules(now);
 
-        common::debug!(%room, ?rules, ?evidence, "judged the room's rules");
+        tracing::debug!(%room, ?rules, ?evidence, "judged the room's rules");
         rules
     }
 
@@ -269,7 +269,7 @@ impl Modules {
 
         if router.call_failed(room, shard, clock.now()) && decider.is_local() && self.routing.has_left(room, shard.id) {
             let tunnels_closing = tunnels.close_room(room, None);
-            common::debug!(%room, shard = %shard.name, tunnels_closing, "room gets no bridge, and leaves its shard");
+            tracing::debug!(%room, shard = %shard.name, tunnels_closing, "room gets no bridge, and leaves its shard");
         }
     }
 
@@ -282,11 +282,11 @@ impl Modules {
 
         self.metrics.connected.with_label_values(&[shard.as_str()]).set((status == Status::Connected).into());
         if status == Status::Connected {
-            common::info!(%shard, "connected to the shard module");
+            tracing::info!(%shard, "connected to the shard module");
         } else {
             self.store.lock().disconnect(shard);
             self.reports.lock().remove(shard);
-            common::warn!(%shard, detail, "the shard module {status}");
+            tracing::warn!(%shard, detail, "the shard module {status}");
         }
 
         // An unreachable shard gets no event here, because the health checks already report it.

@@ -39,9 +39,6 @@ use self::{
 };
 use crate::meetings::Meetings;
 
-/// A filter for the tunnels also shows these messages.
-const LOG_TARGET: &str = "proxy::request::tunnel::xmpp";
-
 /// State of a tunnel that carries XMPP for a room.
 pub(crate) struct XmppSession {
     meetings: Arc<Meetings>,
@@ -202,11 +199,11 @@ impl XmppHooks for XmppSession {
         let verdict = self.verdict(room);
         match verdict {
             Verdict::Rejoin(_) => {
-                tracing::debug!(target: LOG_TARGET, %room, "asking the client of a moved room to rejoin");
+                tracing::debug!( %room, "asking the client of a moved room to rejoin");
                 routing.metrics.rejoin_requests.inc();
             }
             Verdict::Leave(..) => {
-                tracing::debug!(target: LOG_TARGET, %room, "asking the recorder or mobile app of a moved room to leave");
+                tracing::debug!( %room, "asking the recorder or mobile app of a moved room to leave");
             }
             // A client that is closing this tunnel is not logged here. Whether it has to reload is decided when it
             // tries to resume.
@@ -229,5 +226,5 @@ impl XmppHooks for XmppSession {
 }
 
 fn log_reload(room: RoomKey, reason: Reason) {
-    tracing::debug!(target: LOG_TARGET, %room, %reason, "client of a moved room has to reload");
+    tracing::debug!( %room, %reason, "client of a moved room has to reload");
 }

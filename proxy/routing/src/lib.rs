@@ -13,6 +13,3 @@ pub mod routing;
 pub mod shards;
 pub mod snapshot;
 pub mod tunnel_registry;
-
-/// The start of this crate's log targets. See `common::log_target`.
-const LOG_PREFIX: &str = "proxy";

@@ -70,7 +70,7 @@ impl Moves {
         let [from, to] = [from, to].map(|id| shards.name(id).map_or("?", ShardName::as_str));
         let cause = cause.as_str();
         self.events.moved(from, to, cause);
-        common::info!(room = room.map(tracing::field::display), from, to, cause, tunnels_closed, "room moved");
+        tracing::info!(room = room.map(tracing::field::display), from, to, cause, tunnels_closed, "room moved");
 
         tunnels_closed.unwrap_or_default()
     }

@@ -304,7 +304,7 @@ impl Routing {
         let name = self.router.shards().name(shard).cloned();
         let on_shard = Preference { shard: name, ..Preference::default() };
         if let Err(refusal) = self.resolve_and_pin(self.hasher.session(id), || Some(on_shard.clone())).await {
-            common::debug!("cannot pin a BOSH session that has no room name: {refusal}");
+            tracing::debug!("cannot pin a BOSH session that has no room name: {refusal}");
         }
     }
 
@@ -440,7 +440,7 @@ impl Routing {
     }
 
     fn report_refusal(&self, key: RoomKey, refusal: Refusal) {
-        common::debug!(room = %key, reason = %refusal, "room not placed");
+        tracing::debug!(room = %key, reason = %refusal, "room not placed");
 
         if refusal == Refusal::TableFull {
             self.metrics.table_refusals.inc();
@@ -466,7 +466,7 @@ impl Routing {
         }
 
         let pin = PinOutcome::from_outcome(decision.outcome);
-        common::debug!(room = %key, shard = self.shard_name(decision.shard), pin = pin.as_str(), ?preference, "room placed");
+        tracing::debug!(room = %key, shard = self.shard_name(decision.shard), pin = pin.as_str(), ?preference, "room placed");
         pin
     }
 

@@ -38,6 +38,9 @@ pub use self::{
     overrides::OverrideStore,
 };
 
+/// The runbook for failed snapshots tells operators to search the log for this target.
+const LOG_TARGET: &str = "proxy::snapshot";
+
 /// Result of restoring the snapshot at startup.
 #[derive(Debug)]
 pub enum Restore {
@@ -110,7 +113,7 @@ fn try_restore(
     clock: Clock,
 ) -> Result<Restore, LoadError> {
     let Some(mut snapshot) = file::verify(path, fingerprint, max_pins)? else {
-        common::info!(path = %path.display(), "no pin snapshot found");
+        tracing::info!(target: LOG_TARGET, path = %path.display(), "no pin snapshot found");
         return Ok(Restore::Fresh);
     };
 
@@ -127,7 +130,7 @@ fn try_restore(
         return Err(error.into());
     }
 
-    common::info!(
+    tracing::info!(target: LOG_TARGET,
         path = %path.display(), pins, restored = counts.restored, expired = counts.expired, refused = counts.refused,
         age_s = now.since(written_at).as_secs(), "pins restored from the snapshot"
     );
@@ -141,14 +144,14 @@ fn set_aside(path: &Path, error: LoadError, clock: Clock) -> Restore {
     };
     match moved {
         Ok(to) => {
-            common::warn!(
+            tracing::warn!(target: LOG_TARGET,
                 path = %path.display(), set_aside = %to.display(), %error,
                 "the pin snapshot is unusable and was renamed; starting without pins"
             );
             Restore::SetAside { error, to }
         }
         Err(rename) => {
-            common::warn!(
+            tracing::warn!(target: LOG_TARGET,
                 path = %path.display(), %error, %rename,
                 "the pin snapshot is unusable and could not be renamed; starting without pins"
             );
@@ -207,7 +210,7 @@ impl SnapshotWriter {
         let now = self.clock.to_wall()(self.clock.now());
         if let Err(error) = TASKS.file_io("snapshot", move || completeness::mark(&path, now)).await.unwrap_or_else(Err)
         {
-            common::warn!(path = %self.path.display(), %error, "failed to mark the pin snapshot as complete");
+            tracing::warn!(target: LOG_TARGET, path = %self.path.display(), %error, "failed to mark the pin snapshot as complete");
         }
     }
 
@@ -268,10 +271,10 @@ impl SnapshotWriter {
                 metrics.last_success.set(self.clock.now().0 as f64 / 1000.0);
                 metrics.duration.set(started.elapsed().as_secs_f64());
                 metrics.bytes.set(i64::try_from(written.bytes).unwrap_or(i64::MAX));
-                common::debug!(path = %self.path.display(), pins = written.pins, "snapshot written");
+                tracing::debug!(target: LOG_TARGET, path = %self.path.display(), pins = written.pins, "snapshot written");
             }
             Err(error) => {
-                common::warn!(path = %self.path.display(), %error, "failed to write the pin snapshot");
+                tracing::warn!(target: LOG_TARGET, path = %self.path.display(), %error, "failed to write the pin snapshot");
             }
         }
         result

@@ -6,6 +6,3 @@
 
 pub mod admin;
 pub mod findings;
-
-/// The start of this crate's log targets. See `common::log_target`.
-const LOG_PREFIX: &str = "proxy";

@@ -103,7 +103,7 @@ where
     let fingerprints: Vec<_> = changed_parts(&live, desired).into_iter().flatten().collect();
     let patch = Patch::Merge(json!({"metadata": {"annotations": {ADMITTED: fingerprints.join(" ")}}}));
 
-    common::info!(kind = desired["kind"].as_str(), name, "accepting the changes that admission has made to an object");
+    tracing::info!(kind = desired["kind"].as_str(), name, "accepting the changes that admission has made to an object");
     write(leadership, &format!("annotate {name}"), api.patch(name, &patching(MANAGER), &patch)).await.map(drop)
 }
 

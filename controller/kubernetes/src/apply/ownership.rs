@@ -213,6 +213,6 @@ async fn patch(
     let patch = Patch::Merge(json!({"metadata": change}));
     write(leadership, &format!("{action} {} {name}", resource.kind), api.patch(name, &params, &patch)).await?;
 
-    common::info!(kind = resource.kind, name, action, "changed the owner of an object");
+    tracing::info!(kind = resource.kind, name, action, "changed the owner of an object");
     Ok(())
 }

@@ -61,12 +61,7 @@ where
 
     let update = events.for_each(|event| {
         if let Err(error) = event {
-            tracing::warn!(
-                target: "controller::client::watch",
-                error = error_chain(&error),
-                resource = &*K::plural(&()),
-                "watch failed, retrying"
-            );
+            tracing::warn!(error = error_chain(&error), resource = &*K::plural(&()), "watch failed, retrying");
         }
         ready(())
     });

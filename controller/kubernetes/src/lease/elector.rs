@@ -115,20 +115,20 @@ impl<A: LeaseApi> Elector<A> {
         let was = self.state.send_replace(state.clone());
 
         match (&was, &state) {
-            (State::Following { .. }, State::Leading { .. }) => common::info!("acquired leadership"),
+            (State::Following { .. }, State::Leading { .. }) => tracing::info!("acquired leadership"),
             (State::Leading { .. }, State::Following { .. }) if leaving => {
-                common::info!("releasing the lease");
+                tracing::info!("releasing the lease");
             }
             (State::Leading { .. }, State::Following { holder }) => {
-                common::warn!(holder = holder.as_deref().unwrap_or("none"), "lost leadership");
+                tracing::warn!(holder = holder.as_deref().unwrap_or("none"), "lost leadership");
             }
             (State::Following { holder: was }, State::Following { holder: Some(holder) })
                 if was.as_ref() != Some(holder) =>
             {
                 if self.machine.is_me(holder) {
-                    common::info!("created the lease, waiting for any previous leader to stop");
+                    tracing::info!("created the lease, waiting for any previous leader to stop");
                 } else {
-                    common::info!(holder, "another replica is the leader");
+                    tracing::info!(holder, "another replica is the leader");
                 }
             }
             _ => {}
@@ -179,7 +179,7 @@ impl FailureLog {
         let Some(error) = error else {
             self.failures = 0;
             if self.last_logged.take().is_some() {
-                common::info!("lease {what} succeeded again");
+                tracing::info!("lease {what} succeeded again");
             }
             return;
         };
@@ -187,7 +187,7 @@ impl FailureLog {
         self.failures += 1;
         // Log only from the second consecutive failure on. A single failure is harmless, and common on a busy machine.
         if self.failures > 1 && self.last_logged.as_ref() != Some(error) {
-            common::warn!(error, "failed to {what} the lease");
+            tracing::warn!(error, "failed to {what} the lease");
             self.last_logged = Some(error.clone());
         }
     }

@@ -205,7 +205,7 @@ pub async fn reconcile(object: Arc<DeserializeGuard<JitsiShard>>, context: Arc<C
 
     match first_error {
         // Pods and their Services disappear at any time, for example when a bridge has finished terminating.
-        Some(Error::Apply(error)) if error.is_not_found() => common::debug!(%error, "an object no longer exists"),
+        Some(Error::Apply(error)) if error.is_not_found() => tracing::debug!(%error, "an object no longer exists"),
         Some(error) => return Err(error),
         None => {}
     }

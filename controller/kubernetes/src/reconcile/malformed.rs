@@ -21,7 +21,7 @@ where
         Ok(false) => return Error::Malformed(why),
         Ok(true) => {}
         // The API server rejects status updates for a resource that violates its CRD schema.
-        Err(refused) if refused.refusal().is_some() => common::debug!(error = %refused, "failed to write status"),
+        Err(refused) if refused.refusal().is_some() => tracing::debug!(error = %refused, "failed to write status"),
         Err(write_error) => return write_error.into(),
     }
 

@@ -141,11 +141,11 @@ impl Nodes {
                     known.states.insert(name, (now, state));
                 }
                 Err(error) if error.label() == "forbidden" => {
-                    common::debug!("not permitted to read nodes, assuming that they are healthy");
+                    tracing::debug!("not permitted to read nodes, assuming that they are healthy");
                     known.forbidden_at = Some(now);
                     return BTreeMap::new();
                 }
-                Err(error) => common::debug!(%error, node = name, "failed to read node"),
+                Err(error) => tracing::debug!(%error, node = name, "failed to read node"),
             }
         }
 

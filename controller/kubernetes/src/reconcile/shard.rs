@@ -96,7 +96,7 @@ async fn finish_deletion(context: &Context, shard: &JitsiShard, version: Option<
         if !finalizer::is_namespace_terminating(&context.client, &shard.namespace().unwrap_or_default()).await? {
             return Ok(Action::requeue(COUNTS_INTERVAL));
         }
-        common::warn!(shard = shard.name_any(), "the namespace is being deleted with recordings that are not stored");
+        tracing::warn!(shard = shard.name_any(), "the namespace is being deleted with recordings that are not stored");
     }
 
     finalizer::remove_finalizer(context, shard, version).await?;

@@ -125,7 +125,7 @@ impl StoredState {
                     pass::restart_if_cached().await;
                     *known = current;
                     *revision = revision.saturating_add(1);
-                    common::info!(namespace, %reference, "a referenced object has changed");
+                    tracing::info!(namespace, %reference, "a referenced object has changed");
                 }
             }
         }

@@ -52,7 +52,7 @@ impl Precheck {
     /// Counts a rejection and returns its response.
     pub(super) fn reject(&self, refusal: &Refusal) -> impl IntoResponse + use<> {
         self.metrics.webhook(refusal.label());
-        tracing::debug!(target: "controller::rest::webhook::precheck", reason = refusal.label(), "webhook request rejected");
+        tracing::debug!(reason = refusal.label(), "webhook request rejected");
         (refusal.status(), format!("{refusal}\n"))
     }
 

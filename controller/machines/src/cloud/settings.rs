@@ -124,7 +124,7 @@ impl CloudArgs {
                 DIGITALOCEAN => Arc::new(self.digitalocean(owner)?),
                 ORACLE => Arc::new(self.oracle(owner)?),
                 NOMAD if enabled.iter().any(|other| other != NOMAD) => {
-                    common::warn!("ignoring the unsupported provider nomad; use custom with a launch script instead");
+                    tracing::warn!("ignoring the unsupported provider nomad; use custom with a launch script instead");
                     continue;
                 }
                 _ => {
@@ -170,7 +170,7 @@ impl CloudArgs {
             scripts.list = optional(flag, self.group_list_script.as_ref())?;
             scripts.lists_one_group = true;
         } else if non_empty(self.group_list_script.as_ref()).is_some() {
-            common::warn!("{flag} has no effect together with --list-script or --delete-script");
+            tracing::warn!("{flag} has no effect together with --list-script or --delete-script");
         }
 
         Ok(Custom::new(scripts, self.script_timeout(), owner))

@@ -60,7 +60,7 @@ pub(super) fn plan(groups: &Groups, stored: &mut StoredGroup, group: &mut Group,
         Ok(provider) => provider.clone(),
         Err(error) => {
             if group.summary.why != error {
-                common::error!(group = stored.definition.name, error, "group cannot be managed");
+                tracing::error!(group = stored.definition.name, error, "group cannot be managed");
             }
             let mut step = Step::default();
             step.plan.summary.why = error;
@@ -164,7 +164,13 @@ impl Step {
         let Plan { events, change, summary, repeat, cut, .. } = self.plan;
 
         if let Some(change) = change {
-            common::info!(group = name, from = change.from, to = change.to, why = summary.why, "changed desired count");
+            tracing::info!(
+                group = name,
+                from = change.from,
+                to = change.to,
+                why = summary.why,
+                "changed desired count"
+            );
         }
 
         let mut counts = ScalingCounts { edges: self.period_changed.into(), ..ScalingCounts::default() };
@@ -186,12 +192,12 @@ impl Step {
             limit if *limit == group.summary.limit => {}
             None => {}
             Some(limit) if !limit.is_fault() => {
-                common::info!(group = name, %limit, "scaling is limited");
+                tracing::info!(group = name, %limit, "scaling is limited");
             }
-            Some(limit) => common::warn!(group = name, %limit, "scaling is limited"),
+            Some(limit) => tracing::warn!(group = name, %limit, "scaling is limited"),
         }
         if summary.outage && !group.summary.outage {
-            common::warn!(group = name, "fewer than half of the sidecars report; silent machines are kept");
+            tracing::warn!(group = name, "fewer than half of the sidecars report; silent machines are kept");
         }
         log_new_problems(name, &group.summary, &summary);
 
@@ -201,7 +207,7 @@ impl Step {
         let calls = self.calls?;
         for launch in &calls.launches {
             let repeated = repeat.contains(&launch.name);
-            common::info!(group = name, machine = launch.name, repeated, "launching machine");
+            tracing::info!(group = name, machine = launch.name, repeated, "launching machine");
             group.observed.launch_started(&launch.name, repeated);
         }
 
@@ -209,7 +215,7 @@ impl Step {
             let last = group.observed.sidecar(id).and_then(|sidecar| sidecar.last_statistics.as_ref());
             let participants = last.and_then(|last| last.endpoints);
 
-            common::warn!(
+            tracing::warn!(
                 group = name,
                 id,
                 participants,
@@ -220,7 +226,7 @@ impl Step {
         }
 
         for id in &calls.deletions {
-            common::info!(group = name, id, "deleting machine");
+            tracing::info!(group = name, id, "deleting machine");
             group.observed.deletion_started(id);
         }
 
@@ -232,26 +238,26 @@ impl Step {
 fn log_new_problems(group: &str, before: &Summary, after: &Summary) {
     let new = |list: fn(&Summary) -> &Vec<String>| list(after).iter().filter(move |id| !list(before).contains(id));
     for id in new(|summary| &summary.unreachable) {
-        common::warn!(group, id, "machine does not report, and is deleted at its deadline although it may be in use");
+        tracing::warn!(group, id, "machine does not report, and is deleted at its deadline although it may be in use");
     }
     for id in new(|summary| &summary.not_joined) {
-        common::warn!(
+        tracing::warn!(
             group,
             id,
             "bridge has not joined all of its shards; check Prosody, its address and the password"
         );
     }
     for id in new(|summary| &summary.undeletable).filter(|id| !after.unreachable.contains(id)) {
-        common::info!(group, id, "machine has shut down or failed, but this process must not or cannot delete it");
+        tracing::info!(group, id, "machine has shut down or failed, but this process must not or cannot delete it");
     }
     for id in new(|summary| &summary.unlisted) {
-        common::warn!(group, id, "the cloud's list does not show a machine; check its region, its tags and the list");
+        tracing::warn!(group, id, "the cloud's list does not show a machine; check its region, its tags and the list");
     }
     for id in new(|summary| &summary.unmatched) {
-        common::warn!(group, id, advice = IDENTITY_ADVICE, "a sidecar matches no machine in the cloud's list");
+        tracing::warn!(group, id, advice = IDENTITY_ADVICE, "a sidecar matches no machine in the cloud's list");
     }
     for id in new(|summary| &summary.failed) {
-        common::warn!(
+        tracing::warn!(
             group,
             id,
             "instance is unhealthy or missing from its shards, or its sidecar cannot read its statistics"
@@ -261,22 +267,22 @@ fn log_new_problems(group: &str, before: &Summary, after: &Summary) {
 
 fn log(group: &str, event: &Event) {
     match event {
-        Event::Launched { id } => common::info!(group, id, "launched machine"),
-        Event::Adopted { id } => common::info!(group, id, "found existing machine"),
-        Event::Recovered { id } => common::info!(group, id, "machine reports again and stays in service"),
+        Event::Launched { id } => tracing::info!(group, id, "launched machine"),
+        Event::Adopted { id } => tracing::info!(group, id, "found existing machine"),
+        Event::Recovered { id } => tracing::info!(group, id, "machine reports again and stays in service"),
         Event::Paused => {
-            common::warn!(group, "the process was suspended or the clock has jumped; timeouts start again");
+            tracing::warn!(group, "the process was suspended or the clock has jumped; timeouts start again");
         }
-        Event::Removed { id } => common::info!(group, id, "machine is gone"),
+        Event::Removed { id } => tracing::info!(group, id, "machine is gone"),
         Event::Retired { id, reason: reason @ (Reason::ScaleDown | Reason::External | Reason::Expired) } => {
-            common::info!(group, id, reason = reason.label(), "shutting down machine");
+            tracing::info!(group, id, reason = reason.label(), "shutting down machine");
         }
-        Event::Retired { id, reason } => common::warn!(group, id, reason = reason.label(), "replacing failed machine"),
+        Event::Retired { id, reason } => tracing::warn!(group, id, reason = reason.label(), "replacing failed machine"),
         Event::LaunchExpired { name } => {
-            common::warn!(group, machine = name, "launch did not create a machine");
+            tracing::warn!(group, machine = name, "launch did not create a machine");
         }
         Event::Lost { id } => {
-            common::warn!(group, id, "gave up on a machine that does not report; check that it does not exist");
+            tracing::warn!(group, id, "gave up on a machine that does not report; check that it does not exist");
         }
     }
 }

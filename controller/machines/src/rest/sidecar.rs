@@ -110,7 +110,7 @@ fn has_machine(group: &Group, details: &Details) -> bool {
 
 fn note_wrong_group(groups: &Groups, details: &Details) {
     if groups.note_unattributed_message() {
-        common::warn!(
+        tracing::warn!(
             group = details.group,
             id = details.instance_id,
             advice = IDENTITY_ADVICE,
@@ -190,7 +190,7 @@ async fn confirm(groups: &Arc<Groups>, name: &str, id: &str) -> SidecarOutcome {
     let now = groups.now();
     match groups.update(name, |stored, _| Ok::<_, Error>(stored.state.confirm_shutdown(id, now))).await {
         Ok(true) => {
-            common::info!(group = name, id, "received the confirmation of a shutdown");
+            tracing::info!(group = name, id, "received the confirmation of a shutdown");
             SidecarOutcome::Written
         }
         Ok(false) => SidecarOutcome::Unknown,
@@ -222,6 +222,6 @@ fn failure(name: &str, error: &Error) -> SidecarOutcome {
     if *error == Error::NotFound {
         return SidecarOutcome::Unknown;
     }
-    common::warn!(%error, group = name, "cannot store a sidecar's message");
+    tracing::warn!(%error, group = name, "cannot store a sidecar's message");
     SidecarOutcome::Failed
 }

@@ -218,7 +218,7 @@ pub fn http(base: &str) -> anyhow::Result<Fetch> {
             let response = client.send(request).await.map_err(|error| {
                 // This error is shown to an unauthenticated API client, so the key server's address and the cause go
                 // only to the log.
-                common::warn!(server, error = error_chain(&error), "cannot fetch a public key");
+                tracing::warn!(server, error = error_chain(&error), "cannot fetch a public key");
                 "no connection".to_owned()
             })?;
 

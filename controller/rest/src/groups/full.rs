@@ -38,7 +38,7 @@ pub(super) async fn full_scaling(State(backend): Api, body: Body) -> Result<impl
         };
         match backend.write(&change.name, edit).await {
             Ok(()) => response.groups_updated += 1,
-            Err(error) => common::warn!(%error, group = change.name, "full-scaling failed to update a group"),
+            Err(error) => tracing::warn!(%error, group = change.name, "full-scaling failed to update a group"),
         }
     }
 

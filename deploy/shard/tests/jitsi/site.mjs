@@ -12,7 +12,7 @@ const PROXY = process.env.PROXY || `${process.env.CARGO_TARGET_DIR ?? "target"}/
 const CONFIG = `${DIRECTORY}/roompin.yaml`;
 const ADDRESS = "10.0.0.1";
 const REPLICA_ADDRESS = "10.0.0.2";
-const LOG_LEVEL = "info,proxy::request::tunnel=debug,proxy::request::media_loss=debug";
+const LOG_LEVEL = "info,proxy_http::tunnel=debug,proxy_meetings::xmpp=debug,proxy_meetings::media_loss=debug";
 
 /** Returns a host's token for any room. */
 export function token(id, expiry = 2 ** 32) {

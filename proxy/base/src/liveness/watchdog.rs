@@ -69,11 +69,11 @@ impl Tasks {
         // Log outside the lock, because `/healthz` needs the lock too.
         for (task, resumed, critical) in changed {
             if resumed {
-                common::info!(task, "stalled task resumed");
+                tracing::info!(task, "stalled task resumed");
             } else if critical {
-                common::error!(task, "task is stalled, failing the liveness check");
+                tracing::error!(task, "task is stalled, failing the liveness check");
             } else {
-                common::warn!(task, "task is stalled in file I/O, check the disk");
+                tracing::warn!(task, "task is stalled in file I/O, check the disk");
             }
         }
     }

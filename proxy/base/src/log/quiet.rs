@@ -72,11 +72,11 @@ mod tests {
         let fmt = tracing_subscriber::fmt::layer().with_ansi(false).with_writer(Arc::new(file.reopen().unwrap()));
         let subscriber = tracing_subscriber::registry().with(EnvFilter::new(level)).with(fmt).with(NoiseFilter);
         tracing::subscriber::with_default(subscriber, || {
-            common::error!("failed to acquire reusable stream");
-            common::error!("failed to acquire reusable stream, and more");
-            common::error!("failed to acquire");
+            tracing::error!("failed to acquire reusable stream");
+            tracing::error!("failed to acquire reusable stream, and more");
+            tracing::error!("failed to acquire");
             tracing::error!(target: "kube_client::client::builder", "failed with error client error (Connect)");
-            common::warn!("failed to acquire reusable stream");
+            tracing::warn!("failed to acquire reusable stream");
         });
         fs::read_to_string(file.path()).unwrap()
     }

@@ -76,7 +76,7 @@ impl JoinRecorder {
 
     /// See [`Account::fail`].
     pub fn fail(&self, subject: Subject, failure: Failure, party: u64) {
-        common::debug!(?subject, ?failure, "a client has failed at a step of joining");
+        tracing::debug!(?subject, ?failure, "a client has failed at a step of joining");
 
         let now = Clock::wall();
         self.account.lock().fail(subject, failure, party, now);

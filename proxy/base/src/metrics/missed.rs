@@ -36,7 +36,7 @@ impl MissedPreferences {
 
         if let Some(times) = self.throttle.due(Instant::now()) {
             let shard = shard.map_or("?", ShardName::as_str);
-            common::warn!(
+            tracing::warn!(
                 preferred = %missed, shard, times,
                 "placement preference missed: no preferred shard accepts rooms"
             );

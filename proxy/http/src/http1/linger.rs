@@ -118,5 +118,5 @@ impl Drop for Linger {
 
 /// Warns that a response was not delivered completely. The access log has already listed that response as sent.
 pub(crate) fn log_undelivered(client: SocketAddr) {
-    common::warn!(%client, "the proxy stopped before the client had received its last response");
+    tracing::warn!(%client, "the proxy stopped before the client had received its last response");
 }

@@ -189,7 +189,7 @@ impl Budgets {
             let source = source.map(tracing::field::display);
             let name = budget.as_str();
             let percent = 100.0 * utilisation;
-            common::warn!(
+            tracing::warn!(
                 source,
                 held,
                 limit,

@@ -83,7 +83,7 @@ impl ConnectionHandler {
         {
             self.shared.metrics.refusals.inc(FrontRefusal::SourceConnections);
             if let Some(times) = self.shared.limits.throttles.source_connections.due(StdInstant::now()) {
-                common::warn!(%client, times, "connection closed: source has {max} connections \
+                tracing::warn!(%client, times, "connection closed: source has {max} connections \
                     (front.source_connections)");
             }
             return None;
@@ -105,7 +105,7 @@ impl ConnectionHandler {
         if !settings.trusts(peer.ip()) {
             self.shared.metrics.refusals.inc(FrontRefusal::ProxyUntrusted);
             if let Some(times) = throttles.proxy_untrusted.due(StdInstant::now()) {
-                common::warn!(%peer, times, "connection closed: this listener is in front.accept_proxy, but \
+                tracing::warn!(%peer, times, "connection closed: this listener is in front.accept_proxy, but \
                      the peer is not in front.trusted_proxies");
             }
             return None;
@@ -119,7 +119,7 @@ impl ConnectionHandler {
             Err(error) => {
                 self.shared.metrics.refusals.inc(FrontRefusal::ProxyHeader);
                 if let Some(times) = throttles.proxy_header.due(StdInstant::now()) {
-                    common::warn!(%peer, times, "connection closed: {error}; does the peer send the PROXY protocol \
+                    tracing::warn!(%peer, times, "connection closed: {error}; does the peer send the PROXY protocol \
                         (front.accept_proxy)?");
                 }
                 None
@@ -134,7 +134,7 @@ impl ConnectionHandler {
 
         let allowed = self.shared.limits.requests.admit(source, per_second, StdInstant::now());
         if !allowed && let Some(times) = self.shared.limits.throttles.source_requests.due(StdInstant::now()) {
-            common::warn!(%client, times, "request refused: source exceeds {per_second} requests per second \
+            tracing::warn!(%client, times, "request refused: source exceeds {per_second} requests per second \
                  (front.source_requests)");
         }
         allowed
@@ -173,7 +173,7 @@ impl ConnectionHandler {
             && !limits.new_rooms.admit(source, level, StdInstant::now())
         {
             if let Some(times) = limits.throttles.source_rooms.due(StdInstant::now()) {
-                common::warn!(%source, times, "request refused: source has created too many rooms (rooms.max_pins)");
+                tracing::warn!(%source, times, "request refused: source has created too many rooms (rooms.max_pins)");
             }
             return Err(Refusal::TooManyRooms);
         }
@@ -260,7 +260,7 @@ impl ConnectionHandler {
         counters.requests.inc(RequestOutcome::Refused);
         if let Some(times) = self.shared.limits.throttles.queue.due(StdInstant::now()) {
             let shard = routed.shard().map_or("", |shard| shard.name.as_str());
-            common::warn!(shard, times, "request refused: {refusal} (upstream.shard_connections, upstream.queue)");
+            tracing::warn!(shard, times, "request refused: {refusal} (upstream.shard_connections, upstream.queue)");
         }
         Err(Some(refusal))
     }
@@ -278,7 +278,7 @@ impl ProxyState {
     /// Logs that a request body timed out. The caller updates the metrics.
     pub(crate) fn log_slow_body(&self, client: SocketAddr) {
         if let Some(times) = self.limits.throttles.body.due(StdInstant::now()) {
-            common::warn!(%client, times, "request body timed out (front.body_timeout, front.body_rate)");
+            tracing::warn!(%client, times, "request body timed out (front.body_timeout, front.body_rate)");
         }
     }
 }

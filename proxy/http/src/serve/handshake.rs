@@ -49,7 +49,7 @@ impl ConnectionHandler {
             if let Some(pending) = validation.and_then(|hello| tls.challenges.find(&hello.server_name)) {
                 match challenge::server_config(&pending) {
                     Ok(config) => drop(self.tls_handshake(config, tcp, peer, permit, deadline).await),
-                    Err(error) => common::error!("ACME: cannot respond to a challenge: {error}"),
+                    Err(error) => tracing::error!("ACME: cannot respond to a challenge: {error}"),
                 }
                 return None;
             }
@@ -92,7 +92,7 @@ impl ConnectionHandler {
             Ok(stream) => Box::new(stream),
             Err(error) => {
                 if let Some(times) = self.shared.limits.throttles.tls.due(StdInstant::now()) {
-                    common::error!(times, "failed to start a TLS connection: {error}");
+                    tracing::error!(times, "failed to start a TLS connection: {error}");
                 }
                 return None;
             }
@@ -130,8 +130,8 @@ impl ConnectionHandler {
                 let client = ClientStream::new(stream.into_socket(), peer, permit);
                 self.refuse(client, Refusal::PlainHttp, false).await;
             }
-            Ok(Err(error)) => common::debug!(client = %peer, "TLS handshake failed: {error}"),
-            Err(_) => common::debug!(client = %peer, "TLS handshake timed out"),
+            Ok(Err(error)) => tracing::debug!(client = %peer, "TLS handshake failed: {error}"),
+            Err(_) => tracing::debug!(client = %peer, "TLS handshake timed out"),
         }
         None
     }

@@ -95,7 +95,7 @@ async fn serve(handler: ConnectionHandler, client: ClientStream, listener: Socke
     let endpoints = Endpoints { listener, peer: client.peer(), proxy_addresses: client.addresses() };
     let mut requests = Requests::new();
     if let Err(error) = run(&handler, &endpoints, client, &mut requests, deadline).await {
-        common::debug!(client = %endpoints.peer, "HTTP/2 connection failed: {error}");
+        tracing::debug!(client = %endpoints.peer, "HTTP/2 connection failed: {error}");
     }
 
     // Run the remaining requests to completion, so that each detects the closed connection and writes its log line.

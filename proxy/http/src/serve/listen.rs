@@ -56,7 +56,7 @@ pub async fn accept(
             Err(error) if error.kind() == io::ErrorKind::ConnectionAborted => {}
             Err(error) => {
                 if let Some(times) = handler.shared.limits.throttles.accept.due(Instant::now()) {
-                    common::error!(times, "accept failed (is the open file limit too low?): {error}");
+                    tracing::error!(times, "accept failed (is the open file limit too low?): {error}");
                 }
                 tokio::time::sleep(ACCEPT_RETRY_DELAY).await;
             }

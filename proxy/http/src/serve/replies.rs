@@ -155,7 +155,7 @@ impl ConnectionHandler {
         if refusal == Refusal::BodyTimeout {
             self.shared.log_slow_body(client);
         }
-        common::debug!(%client, status = refusal.status(), "request refused: {refusal}");
+        tracing::debug!(%client, status = refusal.status(), "request refused: {refusal}");
     }
 
     /// Counts a refusal, sends its error response over HTTP/1 and closes the connection.

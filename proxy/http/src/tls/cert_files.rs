@@ -83,7 +83,7 @@ impl Source {
         }
 
         for old in self.files.iter().filter(|old| files.binary_search_by(|new| new.chain.cmp(&old.chain)).is_err()) {
-            common::info!(chain = %old.chain.display(), "certificate removed");
+            tracing::info!(chain = %old.chain.display(), "certificate removed");
             changed = true;
         }
 
@@ -96,7 +96,7 @@ impl Source {
         let status = Some(format!("Reload failed: {error}"));
         let is_new = self.error != status;
         if is_new {
-            common::error!("the old certificates stay in force: {error}");
+            tracing::error!("the old certificates stay in force: {error}");
             metrics.tls.reloads.inc(false.into());
         }
 
@@ -126,11 +126,11 @@ impl WatchedFile {
         match loaded {
             Ok(certificate) => {
                 let days = certificate.days_left(Clock::unix_seconds());
-                common::info!(chain = %self.chain.display(), days, "certificate reloaded");
+                tracing::info!(chain = %self.chain.display(), days, "certificate reloaded");
                 self.certificate = Some(certificate);
             }
-            Err(error) if self.certificate.is_some() => common::error!("the old certificate stays in force: {error}"),
-            Err(error) => common::error!("cannot load a new certificate: {error}"),
+            Err(error) if self.certificate.is_some() => tracing::error!("the old certificate stays in force: {error}"),
+            Err(error) => tracing::error!("cannot load a new certificate: {error}"),
         }
         true
     }

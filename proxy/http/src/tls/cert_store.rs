@@ -181,7 +181,7 @@ impl Tls {
     fn activate(&self, state: &State) {
         match state.server_config(&self.tickets) {
             Ok(config) => self.current.store(Arc::new(config)),
-            Err(error) => common::error!("TLS reload failed; the old certificates stay in force: {error}"),
+            Err(error) => tracing::error!("TLS reload failed; the old certificates stay in force: {error}"),
         }
         self.report_status(state);
     }
@@ -200,7 +200,7 @@ impl Tls {
             self.metrics.tls.set_expiry(file, not_before, not_after);
             let expired_for = Clock::unix_seconds() - not_after;
             if expired_for > 0 {
-                common::warn!(chain = %file, "this certificate expired {} days ago", expired_for / 86_400);
+                tracing::warn!(chain = %file, "this certificate expired {} days ago", expired_for / 86_400);
             }
         }
 

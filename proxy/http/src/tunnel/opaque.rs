@@ -32,7 +32,7 @@ pub(crate) async fn open(shared: &Arc<ProxyState>, client: ClientStream, server:
     let peer = client.peer();
     if settings.routes.denies(peer.ip()) {
         shared.metrics.refusals.inc(FrontRefusal::Denied);
-        return common::debug!(client = %peer, server = server.name, "connection closed: the client is in front.deny");
+        return tracing::debug!(client = %peer, server = server.name, "connection closed: the client is in front.deny");
     }
 
     // This fails only if the client has disconnected.
@@ -51,7 +51,7 @@ pub(crate) async fn open(shared: &Arc<ProxyState>, client: ClientStream, server:
         Err(error) => {
             if let Some(times) = counters.record_failure(&error.to_string()) {
                 let RelayServer { name, field, address, .. } = server;
-                common::warn!(client = %peer, server = name, %address, times,
+                tracing::warn!(client = %peer, server = name, %address, times,
                     "connection closed: cannot connect to the server in {field}: {error}");
             }
             return;

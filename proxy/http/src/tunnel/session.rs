@@ -214,7 +214,6 @@ impl<C: AsyncRead + AsyncWrite + OverTcp + Unpin, S: AsyncRead + AsyncWrite + Ov
 
         // The span is created for each poll, because storing it would enlarge the task of every idle tunnel.
         let span = debug_span!(
-            target: "proxy::request::tunnel",
             "tunnel",
             client = %SocketAddr::from(bookkeeping.peer),
             room = this.relay.tunnel().room().map(field::display),
@@ -246,7 +245,7 @@ impl<C: AsyncRead + AsyncWrite + OverTcp + Unpin, S: AsyncRead + AsyncWrite + Ov
             this.relay.tunnel().respond_to_survey(|scenario, prediction| this.predict(scenario, prediction));
         }
         let end = ready!(polled);
-        common::debug!(end = end.as_str(), "tunnel closed");
+        tracing::debug!(end = end.as_str(), "tunnel closed");
 
         // The lines of the access log have no span.
         drop(span);

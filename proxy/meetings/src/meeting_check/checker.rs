@@ -32,8 +32,6 @@ use super::{
 };
 use crate::shard_module::Modules;
 
-const LOG_TARGET: &str = "proxy::meeting_check";
-
 const ASSESSMENT_INTERVAL: Duration = Duration::from_millis(250);
 /// Number of assessments between two pings of Jicofo.
 const ASSESSMENTS_PER_PING: u32 = 4;
@@ -209,11 +207,11 @@ impl Checker {
             let fitness = self.assess(shard, is_site_served, &logins).filter(|fitness| *fitness != shard.fitness)?;
             match &fitness {
                 Fitness::Failing { why, .. } | Fitness::Exposed(why) | Fitness::Suspect(why) | Fitness::Slow(why) => {
-                    tracing::warn!(target: LOG_TARGET, shard = %shard.name, why, "the meeting check fails");
+                    tracing::warn!( shard = %shard.name, why, "the meeting check fails");
                 }
-                Fitness::Fit => tracing::info!(target: LOG_TARGET, shard = %shard.name, "the meeting check passes"),
+                Fitness::Fit => tracing::info!( shard = %shard.name, "the meeting check passes"),
                 _ => {
-                    tracing::debug!(target: LOG_TARGET, shard = %shard.name, ?fitness, "the meeting check has a new result");
+                    tracing::debug!( shard = %shard.name, ?fitness, "the meeting check has a new result");
                 }
             }
             Some((shard.name.clone(), fitness))

@@ -32,7 +32,6 @@ impl Modules {
         self.count_refused_calls(is_refused.into());
         if is_refused && let Some(times) = self.refusal_log.due(Instant::now()) {
             tracing::warn!(
-                target: "proxy::shard_module",
                 %room, %shard, times,
                 "telephone call refused, because its room may have just lost its rules and the shard module is not \
                  connected"

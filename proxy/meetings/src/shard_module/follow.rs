@@ -92,7 +92,7 @@ async fn reload_keys(modules: &Modules, keys: &Keys, last_problem: &mut Option<S
     if let Some(text) = &problem
         && problem != *last_problem
     {
-        common::error!("shard_module.key_file {text}; the previous keys stay in use");
+        tracing::error!("shard_module.key_file {text}; the previous keys stay in use");
     }
     *last_problem = problem;
 }

@@ -52,7 +52,7 @@ impl Modules {
         // While this replica was frozen, the others may have opened rooms, and then failed.
         let pause = gaps.last_update.replace(now).map_or(Duration::ZERO, |time| now.since(time));
         if pause > STALL_TIMEOUT && cluster.is_some() {
-            common::warn!(seconds = pause.as_secs(), "this replica was frozen, and may have missed new rooms");
+            tracing::warn!(seconds = pause.as_secs(), "this replica was frozen, and may have missed new rooms");
             *gaps = Gaps { last_update: Some(now), last_stall: Some(now), ..Gaps::new(now) };
             router.set_incomplete();
         }

@@ -32,9 +32,6 @@ use super::{
 };
 use crate::{meetings::Meetings, shard_module::Uptime};
 
-/// A filter for the tunnels also shows these messages.
-const LOG_TARGET: &str = "proxy::request::tunnel::xmpp::resumption";
-
 /// Time after a move or a restart in which a client that fails to resume is asked to rejoin. A laptop that wakes up
 /// later must not enter the meeting by itself.
 const RECENT_MOVE_TTL: Duration = Duration::from_secs(60);
@@ -165,7 +162,7 @@ impl XmppSession {
             return Ok(());
         }
 
-        tracing::debug!(target: LOG_TARGET, %room, "client waits for its shard's Jicofo and bridges");
+        tracing::debug!( %room, "client waits for its shard's Jicofo and bridges");
         let _waiting = GaugeGuard::new(&routing.metrics.requests_waiting);
         let deadline = Instant::now() + RESTART_TIMEOUT;
         let mut bytes = [0; 512];

@@ -345,16 +345,16 @@ impl Shared {
         let replica = other.node.id;
         let address = other.node.address;
         match reason {
-            Outcome::RoomKey => common::warn!(
+            Outcome::RoomKey => tracing::warn!(
                 %replica, %address,
                 "refused a replica whose rooms.key_file or rooms.tenant_in_key differs; both must be the same on all replicas"
             ),
-            Outcome::SameAddress => common::warn!(
+            Outcome::SameAddress => tracing::warn!(
                 %replica, %address,
                 "refused a replica that advertises the same address as this one; set cluster.advertise on each to the \
                  address at which the others reach it"
             ),
-            _ => common::warn!(
+            _ => tracing::warn!(
                 %replica, %address, its = ?other.versions, ours = ?self.versions,
                 "refused a replica with no protocol version in common; upgrade one release at a time"
             ),

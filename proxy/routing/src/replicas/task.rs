@@ -227,7 +227,7 @@ impl Task {
                 Ok(message) => self.handle(Input::Received { from, message }),
                 Err(error) => {
                     self.parts.replica_metrics.undecodable.inc();
-                    common::error!(replica = %from, "cannot decode a message, closing the link: {error}");
+                    tracing::error!(replica = %from, "cannot decode a message, closing the link: {error}");
                     self.mesh.close(from);
                 }
             },
@@ -256,7 +256,7 @@ impl Task {
                 if self.mesh.send(to, lane, Bytes::from(message.encode())) == Sent::TooLong
                     && let Some(times) = self.oversized.due(Instant::now())
                 {
-                    common::error!(
+                    tracing::error!(
                         times,
                         "dropped a mesh message that exceeds 60 KiB because there are too many shards"
                     );
@@ -275,13 +275,13 @@ impl Task {
                 if closed > 0 {
                     self.parts.events.healed(closed);
                     let shard = except.map_or_else(|| "(none)".into(), |shard| self.name(shard));
-                    common::info!(room = %key, shard, tunnels = closed, "closing tunnels to the room's previous shard");
+                    tracing::info!(room = %key, shard, tunnels = closed, "closing tunnels to the room's previous shard");
                 }
             }
             Output::CloseShard(shard) => {
                 let closed = self.parts.tunnels.close_shard(shard);
                 let shard = self.name(shard);
-                common::info!(shard, tunnels = closed, "an operator marked the shard down on another replica");
+                tracing::info!(shard, tunnels = closed, "an operator marked the shard down on another replica");
             }
             Output::Probe(shard) => self.parts.failure_reports.report(shard),
             Output::Shards(events) => self.parts.updates.publish(&events),
@@ -300,11 +300,11 @@ impl Task {
             }
             ClusterEvent::MemberUp(node) => {
                 self.record_event(Severity::Info, format!("replica {} is up", node.address));
-                common::info!(replica = %node.id, address = %node.address, "replica up");
+                tracing::info!(replica = %node.id, address = %node.address, "replica up");
             }
             ClusterEvent::MemberDown(node) => {
                 self.record_event(Severity::Bad, format!("replica {} is down", node.address));
-                common::warn!(replica = %node.id, address = %node.address, "replica down");
+                tracing::warn!(replica = %node.id, address = %node.address, "replica down");
                 // Close the link so that it is dialled again. A new connection recovers sooner than the old one, whose
                 // TCP retransmissions back off exponentially.
                 self.mesh.close(node.id);
@@ -319,12 +319,12 @@ impl Task {
                 };
                 self.record_event(severity, format!("{who} is {}", state.as_str()));
 
-                common::info!(replica = %id, state = state.as_str(), "replica changed state");
+                tracing::info!(replica = %id, state = state.as_str(), "replica changed state");
                 if *id == self.me.id && *state == ReplicaState::Ready {
                     self.check_isolation();
                     self.parts.readiness.set_joining(false);
                     if !self.cluster.knows_peers() {
-                        common::warn!(
+                        tracing::warn!(
                             "this replica became ready without discovering its peers because DNS lookups for \
                          cluster.peers got no response; rooms may be split across shards until DNS responds"
                         );
@@ -333,11 +333,11 @@ impl Task {
             }
             ClusterEvent::Conflict { key } => {
                 self.parts.events.contested();
-                common::warn!(room = %key, "room pinned to two shards; counting its participants");
+                tracing::warn!(room = %key, "room pinned to two shards; counting its participants");
             }
             ClusterEvent::Settled { key, shard } => {
                 self.parts.events.settled();
-                common::info!(room = %key, shard = self.name(*shard), "contested room settled");
+                tracing::info!(room = %key, shard = self.name(*shard), "contested room settled");
             }
             ClusterEvent::Claimed { .. } | ClusterEvent::Unconfirmed | ClusterEvent::Different { .. } => {}
         }

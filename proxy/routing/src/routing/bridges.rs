@@ -51,7 +51,7 @@ impl Routing {
         let shard = candidates.find(|shard| !tried.contains(shard))?;
 
         WARNING.call_once(|| {
-            common::warn!(
+            tracing::warn!(
                 "the server-id of a bridge names no shard, so its WebSockets must be tried on up to \
                  {MAX_SEARCHED_SHARDS} shards; set videobridge.websockets.server-id to the name of its shard, and use \
                  that name in the colibri-ws location of the shard's nginx"

@@ -21,7 +21,7 @@ impl Routing {
         if self.unpin(room).await != Ok(true) {
             return false;
         }
-        common::info!(%room, ?reports, "room leaves its failing shard at once, because it has lost its media");
+        tracing::info!(%room, ?reports, "room leaves its failing shard at once, because it has lost its media");
         self.metrics.media_loss_moves.inc();
 
         let shard = self.router.shards().name(destination).cloned();

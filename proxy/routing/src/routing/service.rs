@@ -195,7 +195,7 @@ impl HostName {
             match result {
                 Ok(addresses) => cache.addresses = addresses.take(MAX_SHARD_ADDRESSES).collect(),
                 Err(error) if !had_failed => {
-                    common::warn!(host = self.host, "cannot resolve a server's host name: {error}");
+                    tracing::warn!(host = self.host, "cannot resolve a server's host name: {error}");
                 }
                 Err(_) => {}
             }

@@ -171,7 +171,7 @@ impl DiscoveryHandle {
                 }
                 None => {
                     running.stop().await;
-                    common::info!(source = %name, "discovery source no longer configured, removing its shards");
+                    tracing::info!(source = %name, "discovery source no longer configured, removing its shards");
                     withdrawals.push((name, Vec::new()));
                 }
             }

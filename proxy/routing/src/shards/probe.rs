@@ -372,8 +372,8 @@ fn log_agent_problem(shard: &ShardName, last: &mut Option<String>, problem: Opti
     }
 
     match &problem {
-        Some(problem) => common::warn!(%shard, problem, "agent check failed"),
-        None => common::info!(%shard, "agent check recovered"),
+        Some(problem) => tracing::warn!(%shard, problem, "agent check failed"),
+        None => tracing::info!(%shard, "agent check recovered"),
     }
     *last = problem;
 }

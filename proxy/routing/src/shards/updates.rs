@@ -215,7 +215,7 @@ impl ShardUpdates {
                 // Unlike a failed health check, a down state from discovery is authoritative: the shard cannot host
                 // conferences, so close its tunnels.
                 let closing = self.tunnels.close_shard(shard.id);
-                common::info!(shard = %shard.name, tunnels_closing = closing, "shard marked down by discovery");
+                tracing::info!(shard = %shard.name, tunnels_closing = closing, "shard marked down by discovery");
             } else {
                 changes.insert(shard.id, health_change);
             }
@@ -260,16 +260,16 @@ fn is_shard_list(input: &ShardInput) -> bool {
 fn log_event(event: &ShardEvent) {
     match event {
         ShardEvent::Changed { shard, from, to, why } => {
-            common::warn!(%shard, from = from.as_str(), to = to.as_str(), why, "shard changed state");
+            tracing::warn!(%shard, from = from.as_str(), to = to.as_str(), why, "shard changed state");
         }
-        ShardEvent::Gone(shard) => common::warn!(%shard, "shard removed"),
-        ShardEvent::Refused { shard, why } => common::warn!(%shard, why, "shard update rejected"),
-        ShardEvent::Added(shard) => common::info!(%shard, "shard added"),
-        ShardEvent::Readdressed(shard) => common::info!(%shard, "shard changed its addresses"),
-        ShardEvent::Replaced(shard) => common::warn!(%shard, "shard replaced by the one that other replicas use"),
+        ShardEvent::Gone(shard) => tracing::warn!(%shard, "shard removed"),
+        ShardEvent::Refused { shard, why } => tracing::warn!(%shard, why, "shard update rejected"),
+        ShardEvent::Added(shard) => tracing::info!(%shard, "shard added"),
+        ShardEvent::Readdressed(shard) => tracing::info!(%shard, "shard changed its addresses"),
+        ShardEvent::Replaced(shard) => tracing::warn!(%shard, "shard replaced by the one that other replicas use"),
         ShardEvent::Reweighted { shard, from, to } => {
             let [from, to] = [from, to].map(|hundredths| f64::from(*hundredths) / 100.0);
-            common::info!(%shard, from, to, "shard changed weight");
+            tracing::info!(%shard, from, to, "shard changed weight");
         }
     }
 }
@@ -379,7 +379,7 @@ pub fn probe_events(router: &Arc<Router>, metrics: &Arc<Metrics>) -> ProbeEvents
             metrics.probed(shard.id, event.kind, event.ok(), event.elapsed);
 
             if let Err(error) = &event.result {
-                common::debug!(shard = %shard.name, probe = event.kind.as_str(), %error, "health check failed");
+                tracing::debug!(shard = %shard.name, probe = event.kind.as_str(), %error, "health check failed");
                 metrics.shard(shard.id).record_check_failure(event.kind, error.category());
             }
         }

@@ -76,7 +76,7 @@ impl OverrideStore {
                     if stored.state.is_some() || stored.weight.is_some() {
                         let state = stored.state.map(ShardState::as_str);
                         let weight = stored.weight;
-                        common::info!(shard = %stored.shard, state, weight, "operator override restored");
+                        tracing::info!(target: super::LOG_TARGET, shard = %stored.shard, state, weight, "operator override restored");
                     }
                     // No shard has been discovered yet, so there are no events to publish.
                     self.router.order(stored, now);
@@ -84,7 +84,7 @@ impl OverrideStore {
             }
             Err(error) => {
                 let renamed = self.path.is_file().then(|| file::set_aside(&self.path, now).ok()).flatten();
-                common::warn!(
+                tracing::warn!(target: super::LOG_TARGET,
                     path = %self.path.display(), set_aside = renamed.map(|to| to.display().to_string()), %error,
                     "the stored operator overrides are unusable; starting without them"
                 );
@@ -138,7 +138,7 @@ impl OverrideStore {
             Err(error) => {
                 this.metrics.snapshot.writes.inc(Success::Error);
                 if !std::mem::replace(&mut state.failing, true) {
-                    common::warn!(path = %this.path.display(), %error, "failed to save operator overrides; retrying");
+                    tracing::warn!(target: super::LOG_TARGET, path = %this.path.display(), %error, "failed to save operator overrides; retrying");
                     let text = format!("failed to save operator overrides, so a restart may lose them: {error}");
                     this.events.record(Category::Proxy, Severity::Bad, None, text);
                 }

@@ -117,7 +117,7 @@ impl Evacuations {
         let cancelled = updates.return_to_service(shard.clone());
         tokio::spawn(async move {
             let report = |severity, text: String| {
-                common::info!(%shard, "{text}");
+                tracing::info!(%shard, "{text}");
                 routing.events.record(Category::Order, severity, Some(&shard), text);
             };
             report(Severity::Info, format!("evacuating {shard} at up to {rate} participants per second"));
@@ -248,7 +248,7 @@ async fn evacuate(
             let Some(view) = view.filter(|view| view.pin.shard == *shard) else { continue };
             let size = f64::from(view.tunnels).max(mean_size);
 
-            common::debug!(%room, %shard, "evacuating room");
+            tracing::debug!(%room, %shard, "evacuating room");
             backpressure.record(room, size);
             routing.unpin(room).await.map_err(|_| "another process has taken over")?;
             // A participant of another replica may already have placed the room again.

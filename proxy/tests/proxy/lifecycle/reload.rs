@@ -50,7 +50,7 @@ async fn reload_changes_limits_and_log_level() {
     let full = proxy.get("/http-bind?conf=two").await;
     assert_eq!(full.status, 503, "{full:?}");
     assert_eq!(proxy.get("/http-bind?conf=one").await.status, 200, "a room in use is never evicted");
-    proxy.until_logged(&["DEBUG", "proxy::request", "refused"]).await;
+    proxy.until_logged(&["DEBUG", "proxy_http", "refused"]).await;
     let metrics = proxy.metrics().await;
     assert_eq!(
         (metrics.get("roompin_table_limit"), metrics.get("roompin_table_refusals_total")),

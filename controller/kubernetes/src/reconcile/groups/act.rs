@@ -88,7 +88,7 @@ pub(super) async fn execute(
             if is_leadership_lost(&error) {
                 return Err(error);
             }
-            common::debug!(%error, ?action, "action failed, deferring to the next reconcile");
+            tracing::debug!(%error, ?action, "action failed, deferring to the next reconcile");
             skipped.extend(action.name().map(str::to_owned));
             first_error = first_error.or(Some(error));
         }
@@ -191,7 +191,7 @@ pub(super) async fn move_participants(ctx: &GroupContext<'_>, pod: &Pod) -> Resu
         let request = ctx.context.media.move_all(&ip, &address);
         let what = format!("move participants off {name}");
         match apply::command_pod(&ctx.context.leadership, &what, request).await? {
-            Ok(number) => common::info!(pod = name, number, "moving participants off the bridge"),
+            Ok(number) => tracing::info!(pod = name, number, "moving participants off the bridge"),
             Err(why) => {
                 let note =
                     Note::warning("MoveFailed", format!("Jicofo failed to move the participants off {name}: {why}."));
@@ -279,7 +279,7 @@ impl PlanExecutor<'_> {
             self.ctx.context.fleet.invalidate_report(shard, self.group.kind, &member.bridge.uid);
         }
 
-        common::info!(pod = name, what, "sending command to pod");
+        tracing::info!(pod = name, what, "sending command to pod");
         let what = format!("send {what} command to {name}");
         let response = apply::command_pod(&self.ctx.context.leadership, &what, request).await?;
         response.map_err(|why| Error::Untold { pod: name.to_owned(), why })
@@ -376,7 +376,7 @@ impl PlanExecutor<'_> {
         let deleted = self.api.delete(name, &params);
         match write(&self.ctx.context.leadership, &format!("delete Pod {name}"), deleted).await {
             Ok(_) => {
-                common::info!(pod = name, "deleted pod");
+                tracing::info!(pod = name, "deleted pod");
                 Ok(())
             }
             Err(error) if error.is_not_found() => Ok(()),

@@ -74,7 +74,7 @@ pub(super) async fn address(ctx: &GroupContext<'_>) -> Result<Result<BalancerAdd
         // Bridges advertise IP addresses to clients, so host names must be resolved.
         match tokio::net::lookup_host((one.as_str(), 0)).await {
             Ok(found) => addresses.extend(found.map(|address| address.ip().to_string())),
-            Err(error) => common::debug!(%error, name = one, "failed to resolve the load balancer's host name"),
+            Err(error) => tracing::debug!(%error, name = one, "failed to resolve the load balancer's host name"),
         }
     }
     if addresses.is_empty() {

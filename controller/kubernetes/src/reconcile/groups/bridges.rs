@@ -230,6 +230,6 @@ async fn restore(ctx: &GroupContext<'_>, pod: &Pod, port: i32) -> Result<(), Err
     let what = format!("create Service {name} again");
     write(&ctx.context.leadership, &what, services(ctx).create(&params, &desired)).await?;
 
-    common::warn!(service = name, port, "recreated the missing Service of a bridge");
+    tracing::warn!(service = name, port, "recreated the missing Service of a bridge");
     transfer_service_to_pod(ctx, pod).await
 }

@@ -215,7 +215,7 @@ async fn poll_pods(ctx: &GroupContext<'_>, kind: GroupKind, pods: &[&Pod]) -> BT
         let report = match response {
             Ok(report) => Some(Report { at: Some(ctx.now), ..report }),
             Err(why) => {
-                common::debug!(pod = uid, why, "failed to poll pod");
+                tracing::debug!(pod = uid, why, "failed to poll pod");
                 None
             }
         };

@@ -72,7 +72,7 @@ impl JitsiReconciler<'_> {
         delete_if_unused(self.context, &self.live, &all, scope).await?;
 
         if written + deleted > 0 {
-            common::info!(jitsi = self.model.name, written, deleted, "applied changes");
+            tracing::info!(jitsi = self.model.name, written, deleted, "applied changes");
         }
         Ok(())
     }

@@ -140,7 +140,7 @@ impl ShardReconciler<'_> {
         }
 
         if written + deleted > 0 {
-            tracing::info!(target: "controller::reconcile::shard", shard = name, written, deleted, "applied changes");
+            tracing::info!(shard = name, written, deleted, "applied changes");
         }
         Ok(())
     }

@@ -61,7 +61,7 @@ impl ShardReconciler<'_> {
         // A shard that was never published to the proxies does not need a state label while it is being removed.
         let state = if view.draining && !input.announced { None } else { drain.state().or(shard::state(&view)) };
 
-        common::debug!(shard = self.shard.name_any(), ?state, ?view, drain = ?drain.progress, ?signalling, "planned");
+        tracing::debug!(shard = self.shard.name_any(), ?state, ?view, drain = ?drain.progress, ?signalling, "planned");
         Ok(ShardPlan { view, drain, evacuation, signalling, visitor_nodes, state })
     }
 

@@ -72,7 +72,7 @@ pub(super) async fn release_replicas(
         // A rejection must not block the shard's other objects. The Deployment keeps its current number of pods.
         let mut refusals = Refusals::default();
         if refusals.keep(result)?.is_none() {
-            common::warn!(error = refusals.first().map(ToString::to_string), "failed to hand over the web replicas");
+            tracing::warn!(error = refusals.first().map(ToString::to_string), "failed to hand over the web replicas");
             return Ok(());
         }
     }

@@ -59,7 +59,7 @@ pub(super) async fn find(
 
     let api: Api<Pod> = Api::namespaced(rest.client.clone(), namespace);
     let found = read("get a recorder", api.get_opt(target.pod)).await.map_err(|error| {
-        common::warn!(%error, "cannot look up the pod for a webhook report");
+        tracing::warn!(%error, "cannot look up the pod for a webhook report");
         Refusal::ApiError
     })?;
 

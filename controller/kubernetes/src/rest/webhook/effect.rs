@@ -140,7 +140,7 @@ pub(super) fn write_outcome<T>(
         Ok(_) => Ok(outcome),
         Err(error) if error.is_gone() => Ok("gone"),
         Err(error) => {
-            common::warn!(%error, "cannot store a recorder's report");
+            tracing::warn!(%error, "cannot store a recorder's report");
             Err(Refusal::ApiError)
         }
     }

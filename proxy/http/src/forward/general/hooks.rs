@@ -180,7 +180,7 @@ impl ProxyHttp for PingoraHooks {
         }
 
         let RequestContext { routed, permit, attempts, client, .. } = &mut ctx.request;
-        common::debug!(%client, %peer, attempt = attempts.count(), "connect failed: {}", error.root_cause());
+        tracing::debug!(%client, %peer, attempt = attempts.count(), "connect failed: {}", error.root_cause());
         self.shared.count(routed, RequestOutcome::ConnectFailed);
 
         error.set_retry(true);
@@ -349,7 +349,7 @@ impl ProxyHttp for PingoraHooks {
             let response = refusal.response(front.error_page.as_ref(), wants_page);
             let headers = ctx.request.routed.response_headers(front);
             if let Err(error) = responses::respond(session, &response, headers).await {
-                common::debug!(%error, "client disconnected before the error response was sent");
+                tracing::debug!(%error, "client disconnected before the error response was sent");
             }
         }
 

@@ -94,7 +94,7 @@ impl State {
     }
 
     fn record_failure(&mut self, error: &io::Error) {
-        common::debug!(%error, "cannot splice, copying response bodies instead");
+        tracing::debug!(%error, "cannot splice, copying response bodies instead");
         self.failed_at = Some(Instant::now());
     }
 }

@@ -49,7 +49,7 @@ pub(super) async fn run(listener: Arc<TcpListener>, shared: Arc<Shared>) {
             }
             Err(error) => {
                 if let Some(times) = log_throttle.due(Instant::now()) {
-                    common::warn!(%error, times, "cannot accept a mesh connection");
+                    tracing::warn!(%error, times, "cannot accept a mesh connection");
                 }
                 tokio::time::sleep(ACCEPT_RETRY_DELAY).await;
             }
@@ -106,7 +106,7 @@ async fn handle_connection(shared: Arc<Shared>, mut stream: TcpStream, from: Soc
             let node = registration.node;
             // The link task sends the verdict, the handshake's final message, before any frames.
             shared.spawn(shared.link().run(stream, session, registration, verdict));
-            common::debug!(replica = %node.id, %from, "accepted a mesh connection");
+            tracing::debug!(replica = %node.id, %from, "accepted a mesh connection");
             Outcome::Linked
         }
         Err(outcome) => outcome,
@@ -115,7 +115,7 @@ async fn handle_connection(shared: Arc<Shared>, mut stream: TcpStream, from: Soc
     shared.counters.count(Side::Accepted, outcome);
     let is_invalid = matches!(outcome, Outcome::NotMesh | Outcome::WrongKey | Outcome::Replayed | Outcome::Malformed);
     if is_invalid && shared.should_warn() {
-        common::warn!(%from, why = outcome.as_str(), "refused a connection to the mesh (similar warnings are suppressed)");
+        tracing::warn!(%from, why = outcome.as_str(), "refused a connection to the mesh (similar warnings are suppressed)");
     }
 }
 

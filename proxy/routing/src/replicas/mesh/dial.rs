@@ -349,18 +349,18 @@ impl Dialler {
                 let (since, logged) = self.unreachable_since.get_or_insert((Instant::now(), false));
                 if !*logged && since.elapsed() >= UNREACHABLE_WARNING_DELAY {
                     *logged = true;
-                    common::warn!(%address, "replica is unreachable, retrying");
+                    tracing::warn!(%address, "replica is unreachable, retrying");
                 }
             }
             Outcome::Linked | Outcome::Duplicate => {}
-            Outcome::Itself => common::info!(%address, "peer address belongs to this replica, skipping it"),
+            Outcome::Itself => tracing::info!(%address, "peer address belongs to this replica, skipping it"),
             // Both sides have already logged these rejections in more detail.
             Outcome::RoomKey | Outcome::Version | Outcome::SameAddress => {}
             Outcome::WrongKey if changed => {
-                common::warn!(%address, why, "refused by a replica with a different cluster.key_file, retrying");
+                tracing::warn!(%address, why, "refused by a replica with a different cluster.key_file, retrying");
             }
-            _ if changed => common::warn!(%address, why, "cannot establish a link to a replica, retrying"),
-            _ => common::debug!(%address, why, "cannot establish a link to a replica, retrying"),
+            _ if changed => tracing::warn!(%address, why, "cannot establish a link to a replica, retrying"),
+            _ => tracing::debug!(%address, why, "cannot establish a link to a replica, retrying"),
         }
     }
 }

@@ -120,12 +120,12 @@ impl Link {
         let end = match opened {
             Ok(()) if self.events.send(MeshEvent::Up(node)).await.is_err() => LinkEnd::ReceiverDropped,
             Ok(()) => {
-                common::info!(replica = %node.id, address = %node.address, "linked");
+                tracing::info!(replica = %node.id, address = %node.address, "linked");
                 let carry = self.carry(read, write, session, node.id, &lanes);
                 TASKS.run("mesh link", carry).await.unwrap_or(LinkEnd::Panicked)
             }
             Err(error) => {
-                common::debug!(replica = %node.id, %error, "link closed before it was established");
+                tracing::debug!(replica = %node.id, %error, "link closed before it was established");
                 return;
             }
         };
@@ -134,9 +134,9 @@ impl Link {
         match &end {
             LinkEnd::Seal(_) | LinkEnd::Frame(_) => {
                 self.counters.protocol_error();
-                common::warn!(replica = %node.id, address = %node.address, why = %end, "link broken");
+                tracing::warn!(replica = %node.id, address = %node.address, why = %end, "link broken");
             }
-            _ => common::info!(replica = %node.id, address = %node.address, why = %end, "link ended"),
+            _ => tracing::info!(replica = %node.id, address = %node.address, why = %end, "link ended"),
         }
 
         // This fails only if the event receiver is gone.

@@ -116,7 +116,7 @@ impl PeerResolver {
                 // After a failed lookup, `known` keeps the name's previous addresses.
                 Err(error) => {
                     if self.failing.insert(name.to_owned()) {
-                        common::warn!(name, %error, "DNS lookup for cluster.peers failed");
+                        tracing::warn!(name, %error, "DNS lookup for cluster.peers failed");
                     }
                 }
             }

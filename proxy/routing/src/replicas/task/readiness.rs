@@ -40,7 +40,7 @@ impl Task {
         }
 
         if let Some(why) = &why {
-            common::warn!("this replica cannot become ready: {why}");
+            tracing::warn!("this replica cannot become ready: {why}");
         }
         self.parts.readiness.set_refused(why.clone());
         self.refused = why;
@@ -75,7 +75,7 @@ impl Task {
         let is_isolated = self.isolated_since.is_some_and(|since| since.elapsed() >= delay);
         let was_isolated = self.parts.readiness.set_isolated(is_isolated);
         if is_isolated && !was_isolated {
-            common::warn!("this replica is not ready, because it reaches no shard while another replica does");
+            tracing::warn!("this replica is not ready, because it reaches no shard while another replica does");
         }
     }
 }

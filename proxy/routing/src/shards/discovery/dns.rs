@@ -227,10 +227,10 @@ impl Watcher {
         let update = self.listing.apply(shards, self.source.hold_down.is_zero());
 
         for shard in &update.newly_missing {
-            common::info!(source = %reporter.source, %shard, "shard missing from DNS response, awaiting confirmation");
+            tracing::info!(source = %reporter.source, %shard, "shard missing from DNS response, awaiting confirmation");
         }
         for shard in &update.dropped {
-            common::warn!(
+            tracing::warn!(
                 source = %reporter.source, %shard, hold_down = ?self.source.hold_down,
                 "shard confirmed missing from DNS, removing after hold-down"
             );

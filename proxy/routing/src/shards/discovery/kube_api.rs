@@ -51,7 +51,7 @@ pub async fn connect(kubeconfig: Option<&Path>, section: &str) -> Result<Client,
 
     let host = config.cluster_url.host();
     let port = config.cluster_url.port_u16();
-    common::info!(host, port, "discovering {section} through the Kubernetes API");
+    tracing::info!(host, port, "discovering {section} through the Kubernetes API");
     Client::try_from(config).map_err(|error| failed(error.to_string()))
 }
 

@@ -14,10 +14,10 @@ impl ProblemLog {
         }
 
         match problems.split_first() {
-            None => common::info!(%source, "discovery recovered"),
-            Some((problem, [])) => common::warn!(%source, problem, "discovery failed"),
+            None => tracing::info!(%source, "discovery recovered"),
+            Some((problem, [])) => tracing::warn!(%source, problem, "discovery failed"),
             Some((problem, more)) => {
-                common::warn!(%source, problem, more = more.len(), "discovery failed");
+                tracing::warn!(%source, problem, more = more.len(), "discovery failed");
             }
         }
         self.last = problems;

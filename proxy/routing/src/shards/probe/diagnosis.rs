@@ -129,7 +129,7 @@ pub(super) async fn run(
         if problem != logged
             && let Some(problem) = &problem
         {
-            common::warn!(%shard, problem, "the configuration does not match the shard");
+            tracing::warn!(%shard, problem, "the configuration does not match the shard");
         }
         logged = problem;
 

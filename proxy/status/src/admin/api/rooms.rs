@@ -120,7 +120,7 @@ pub(in crate::admin) async fn put(
         Outcome::Moved { .. } => "moved",
     };
 
-    common::info!(room = %room.key, %shard, outcome, tunnels_closing, "an operator pinned a room");
+    tracing::info!(room = %room.key, %shard, outcome, tunnels_closing, "an operator pinned a room");
     let action = match &from {
         Some(from) => format!("moved room {} from {from} to {shard}", short_key(room.key)),
         None => format!("pinned room {} to {shard}", short_key(room.key)),
@@ -178,7 +178,7 @@ pub(in crate::admin) async fn delete(
     }
     let tunnels_closing = state.routing.tunnels.close_room(room.key, None);
 
-    common::info!(room = %room.key, shard = %before.pin.shard, tunnels_closing, "an operator unpinned a room");
+    tracing::info!(room = %room.key, shard = %before.pin.shard, tunnels_closing, "an operator unpinned a room");
     let text = format!("an operator unpinned room {} from {}", short_key(room.key), before.pin.shard);
     state.routing.events.record(Category::Order, Severity::Info, Some(&before.pin.shard), text);
 

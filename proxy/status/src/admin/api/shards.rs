@@ -244,7 +244,7 @@ pub(in crate::admin) async fn order(
     let tunnels_closing =
         if override_state == Some(ShardState::Down) { state.routing.tunnels.close_shard(shard.id) } else { 0 };
 
-    common::info!(shard = %shard.name, order, tunnels_closing, "an operator changed a shard's state");
+    tracing::info!(shard = %shard.name, order, tunnels_closing, "an operator changed a shard's state");
     let text = match tunnels_closing {
         0 => format!("an operator requested {order} for {}", shard.name),
         n => format!("an operator requested {order} for {}: closing {n} tunnels", shard.name),
@@ -350,7 +350,7 @@ async fn set_weight(state: &AdminState, name: &str, weight: Option<u16>) -> Resu
     let after = state.routing.router.shards();
     let shard = after.by_name(shard.as_str()).ok_or_else(|| unknown_shard(&after, name, StatusCode::NOT_FOUND))?;
 
-    common::info!(shard = %shard.name, weight, "an operator changed a shard's weight");
+    tracing::info!(shard = %shard.name, weight, "an operator changed a shard's weight");
     let text = match weight {
         Some(weight) => format!("an operator set the weight of {} to {weight}", shard.name),
         None => format!("an operator restored the configured weight of {}", shard.name),

@@ -72,13 +72,13 @@ pub(in crate::reconcile::groups) async fn execute(
                 quote_kubelet(ctx, recorder, why, &mut notes);
                 let outcome = if recorder.deleting { None } else { recorder.outcome.as_ref() };
                 notes.extend(outcome.and_then(|outcome| outcome.event(&name)));
-                common::info!(recorder = name, why = why.label(), "deleted recorder");
+                tracing::info!(recorder = name, why = why.label(), "deleted recorder");
                 if why.careful() {
                     retired.push(name.clone());
                 }
                 ended.push(name);
             }
-            Ok(false) => common::debug!(recorder = name, why = why.label(), "recorder changed, skipping deletion"),
+            Ok(false) => tracing::debug!(recorder = name, why = why.label(), "recorder changed, skipping deletion"),
             Err(error) => first_error = first_error.or(Some(error)),
         }
     }
@@ -166,7 +166,7 @@ async fn mark_all(
         match response {
             Ok(_) if busy == Some(Busy::Busy) => {
                 let before = known.get(one.uid.as_str()).and_then(|one| one.label);
-                common::info!(recorder = one.name, ?before, "recorder became busy");
+                tracing::info!(recorder = one.name, ?before, "recorder became busy");
                 notes.push(isolated_event(&one.name));
             }
             Ok(_) if busy == Some(Busy::Expired) && one.reports_outcome => {

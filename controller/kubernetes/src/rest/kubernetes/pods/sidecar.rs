@@ -63,7 +63,6 @@ pub(super) async fn receive(rest: &Rest, message: &SidecarMessage, caller: &Call
         Err(error) if error.is_gone() => SidecarOutcome::Unknown,
         Err(error) => {
             tracing::warn!(
-                target: "controller::rest::pods::sidecar",
                 %error,
                 pod = pod.name_any(),
                 "cannot store a sidecar's report"
