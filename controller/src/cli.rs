@@ -243,29 +243,13 @@ impl Rest {
     }
 }
 
-/// Parses the process arguments and calls `serve` for the `run` subcommand. This function cannot run the `machines`
-/// subcommand; [`crate::start::main`] can.
-pub fn main(serve: impl FnOnce(Run) -> ExitCode) -> ExitCode {
-    dispatch(std::env::args_os(), &mut io::stdout(), &mut io::stderr(), serve)
-}
-
-/// Like [`main`], with arguments and output streams as parameters. `args` starts with the program name.
-pub fn dispatch(
+/// Executes a command line, which starts with the program name. `serve` and `manage_machines` run the two servers.
+pub(crate) fn dispatch(
     args: impl IntoIterator<Item = OsString>,
     out: &mut impl Write,
     err: &mut impl Write,
     serve: impl FnOnce(Run) -> ExitCode,
-) -> ExitCode {
-    dispatch_all(args, out, err, serve, None)
-}
-
-/// Like [`dispatch`], and calls `manage_machines` for the `machines` subcommand.
-pub(crate) fn dispatch_all(
-    args: impl IntoIterator<Item = OsString>,
-    out: &mut impl Write,
-    err: &mut impl Write,
-    serve: impl FnOnce(Run) -> ExitCode,
-    manage_machines: Option<fn(&Machines) -> ExitCode>,
+    manage_machines: impl FnOnce(&Machines) -> ExitCode,
 ) -> ExitCode {
     let command = match Cli::try_parse_from(args) {
         Ok(cli) => cli.command,
@@ -278,13 +262,7 @@ pub(crate) fn dispatch_all(
 
     match command {
         Command::Run(run) => serve(*run),
-        Command::Machines(machines) => match manage_machines {
-            Some(manage) => manage(&machines),
-            None => {
-                let _ = writeln!(err, "this program does not include the machines command");
-                ExitCode::from(EXIT_USAGE)
-            }
-        },
+        Command::Machines(machines) => manage_machines(&machines),
         Command::Import(args) => args.run(import::check, out, err),
         Command::Crds => match controller_kubernetes::crds::yaml() {
             Ok(yaml) => {

@@ -33,7 +33,7 @@ type Failure = (u8, String);
 /// Runs the program with the process arguments.
 #[must_use]
 pub fn main() -> ExitCode {
-    cli::dispatch_all(std::env::args_os(), &mut std::io::stdout(), &mut std::io::stderr(), start, Some(start_machines))
+    cli::dispatch(std::env::args_os(), &mut std::io::stdout(), &mut std::io::stderr(), start, start_machines)
 }
 
 /// Runs until SIGTERM.

@@ -28,7 +28,7 @@ use proxy_base::{
     liveness::TASKS,
     log::{self, LogHandle},
 };
-use proxy_config::{Advertise, Config, Extensions};
+use proxy_config::{Advertise, Config};
 use proxy_http::workers;
 
 pub(crate) use self::notify::{FAILURE_PREFIX, failed as notify_failure};
@@ -56,7 +56,7 @@ pub struct Start {
 }
 
 /// Runs the proxy until it is signalled to stop. Returns false on failure, after logging the error.
-pub(crate) fn run(start: Start, extensions: Extensions) -> bool {
+pub(crate) fn run(start: Start) -> bool {
     let (log, _log_guard) = match log::start(&start.config.log) {
         Ok(log) => log,
         Err(error) => {
@@ -66,7 +66,7 @@ pub(crate) fn run(start: Start, extensions: Extensions) -> bool {
     };
 
     let is_upgrade = start.upgrade;
-    let Err(error) = run_until_stopped(start, extensions, log) else { return true };
+    let Err(error) = run_until_stopped(start, log) else { return true };
 
     tracing::error!("{error:#}");
     if !is_upgrade {
@@ -75,7 +75,7 @@ pub(crate) fn run(start: Start, extensions: Extensions) -> bool {
     false
 }
 
-fn run_until_stopped(start: Start, extensions: Extensions, log: LogHandle) -> anyhow::Result<()> {
+fn run_until_stopped(start: Start, log: LogHandle) -> anyhow::Result<()> {
     let mut runtime = tokio::runtime::Builder::new_multi_thread();
     if start.config.threads > 0 {
         runtime.worker_threads(start.config.threads);
@@ -85,14 +85,14 @@ fn run_until_stopped(start: Start, extensions: Extensions, log: LogHandle) -> an
     TASKS.start_watchdog(notify::liveness_failed).context("failed to start the watchdog thread")?;
     runtime.spawn(async { TASKS.monitor("main runtime").heartbeat().await });
 
-    let result = runtime.block_on(TASKS.run("main loop", Box::pin(serve(start, extensions, log))));
+    let result = runtime.block_on(TASKS.run("main loop", Box::pin(serve(start, log))));
 
     // Do not wait for the remaining tasks, because the drain period is over.
     runtime.shutdown_background();
     result.context("the main loop panicked")?
 }
 
-async fn serve(mut start: Start, extensions: Extensions, log: LogHandle) -> anyhow::Result<()> {
+async fn serve(mut start: Start, log: LogHandle) -> anyhow::Result<()> {
     let mut signals = Signals::listen()?;
     capacity::raise_file_limit();
     let capacity = capacity::fit(&mut start.config);
@@ -101,7 +101,7 @@ async fn serve(mut start: Start, extensions: Extensions, log: LogHandle) -> anyh
     let mut bound = Bound::bind(&start, &base).await?;
     let Start { path, config, .. } = start;
     let snapshots = bound.load_table(&config, &base).await?;
-    let mut parts = Components::start(&path, &config, extensions, &base, bound, snapshots, capacity).await?;
+    let mut parts = Components::start(&path, &config, &base, bound, snapshots, capacity).await?;
 
     tokio::select! {
         () = parts.find_shards(&config, &base) => {}

@@ -16,12 +16,14 @@ use std::{
 
 use clap::{Args, CommandFactory, Parser, Subcommand};
 use proxy_base::log::StderrWriter;
-use proxy_config::{Advertise, Checked, Config, ConfigErrors, Extensions, Loaded, Login, report_warnings};
+use proxy_config::{Advertise, Config, ConfigErrors, Loaded, Login, report_warnings};
 use proxy_routing::snapshot;
 
 use self::ctl::{Connection, Ctl};
-pub use crate::app::Start;
-use crate::{app, upgrade};
+use crate::{
+    app::{self, Start},
+    upgrade,
+};
 
 /// The admin port that `init` chooses on a machine with Jitsi, whose bridge has the default port.
 const ADMIN_PORT_BESIDE_JITSI: u16 = 9091;
@@ -140,30 +142,11 @@ enum Task {
 /// Runs the program with the arguments of the process.
 pub fn main() -> ExitCode {
     glibc_tunables::apply();
-    execute(std::env::args_os(), &mut io::stdout(), &mut StderrWriter::detect(), run)
+    dispatch(std::env::args_os(), &mut io::stdout(), &mut StderrWriter::detect(), run)
 }
 
-/// Runs the proxy until it is signalled to stop.
-#[must_use]
-pub fn run_server(start: Start) -> ExitCode {
-    let extensions = Checked::load(&start.path).map(|checked| checked.extensions).unwrap_or_default();
-    run(start, extensions)
-}
-
-fn run(start: Start, extensions: Extensions) -> ExitCode {
-    if app::run(start, extensions) { ExitCode::SUCCESS } else { ExitCode::from(EXIT_UNAVAILABLE) }
-}
-
-/// Testable form of [`main`], with its I/O as parameters. `serve` runs the server.
-///
-/// `args` starts with the program name. Output errors, such as a closed pipe, do not affect the exit code.
-pub fn dispatch(
-    args: impl IntoIterator<Item = OsString>,
-    out: &mut impl Write,
-    err: &mut impl Write,
-    serve: impl FnOnce(Start) -> ExitCode,
-) -> ExitCode {
-    execute(args, out, err, |start, _| serve(start))
+fn run(start: Start) -> ExitCode {
+    if app::run(start) { ExitCode::SUCCESS } else { ExitCode::from(EXIT_UNAVAILABLE) }
 }
 
 fn report_write(result: io::Result<()>, what: &str, err: &mut impl Write) -> ExitCode {
@@ -173,11 +156,13 @@ fn report_write(result: io::Result<()>, what: &str, err: &mut impl Write) -> Exi
     ExitCode::from(EXIT_UNAVAILABLE)
 }
 
-fn execute(
+/// Executes a command line, which starts with the program name. `serve` runs the server. Output errors, such as a closed
+/// pipe, do not affect the exit code.
+fn dispatch(
     args: impl IntoIterator<Item = OsString>,
     out: &mut impl Write,
     err: &mut impl Write,
-    serve: impl FnOnce(Start, Extensions) -> ExitCode,
+    serve: impl FnOnce(Start) -> ExitCode,
 ) -> ExitCode {
     let command = match Cli::try_parse_from(args) {
         Ok(cli) => cli.command,
@@ -215,8 +200,8 @@ fn execute(
         }
     };
 
-    let Checked { loaded: Loaded { config, warnings }, extensions, systemd_defaults } = match Checked::load(&file) {
-        Ok(checked) => checked,
+    let Loaded { config, warnings, systemd_defaults } = match Config::load(&file) {
+        Ok(loaded) => loaded,
         Err(errors) => {
             let _ = report_errors(&errors, err);
             if matches!(task, Task::Run { upgrade: false, .. }) {
@@ -251,7 +236,7 @@ fn execute(
     match task {
         Task::Check => {
             let _ = write!(out, "{}: ok\n{}", file.display(), config.summary());
-            let _ = summarise_meetings(&config, &extensions, out);
+            let _ = summarise_meetings(&config, out);
             let _ = summarise_systemd(&systemd_defaults, out);
             ExitCode::SUCCESS
         }
@@ -269,23 +254,23 @@ fn execute(
                 ExitCode::from(EXIT_UNAVAILABLE)
             }
         },
-        Task::Run { advertise, upgrade } => serve(Start { path: file, config, advertise, upgrade }, extensions),
+        Task::Run { advertise, upgrade } => serve(Start { path: file, config, advertise, upgrade }),
     }
 }
 
 /// Writes the part of `check`'s summary that concerns meetings.
-fn summarise_meetings(config: &Config, extensions: &Extensions, out: &mut impl Write) -> io::Result<()> {
+fn summarise_meetings(config: &Config, out: &mut impl Write) -> io::Result<()> {
     if config.shards.is_empty() {
         return Ok(());
     }
 
-    if let Some(jitsi) = &extensions.jitsi {
+    if let Some(jitsi) = &config.jitsi {
         let login = jitsi.login.map_or("not stated", Login::as_str);
         writeln!(out, "  jitsi    meetings on {} are checked; login: {login}", jitsi.domain)?;
     }
 
     let muc_domains = &config.tunnels.rejoin.muc_domains;
-    if extensions.is_rejoin_automatic {
+    if config.tunnels.rejoin.is_automatic {
         writeln!(out, "  rejoin   on, if the web application of all shards can rejoin")?;
     } else if muc_domains.is_empty() {
         writeln!(out, "  rejoin   off, so pages reload when their room moves (tunnels.rejoin)")?;
@@ -293,7 +278,7 @@ fn summarise_meetings(config: &Config, extensions: &Extensions, out: &mut impl W
         writeln!(out, "  rejoin   on for rooms at {}", muc_domains.join(", "))?;
     }
 
-    match &extensions.shard_module {
+    match &config.shard_module {
         Some(module) => {
             writeln!(out, "  module   followed on all shards, with the keys in {}", module.key_file.display())
         }

@@ -108,7 +108,7 @@ fn ports(model: &JitsiModel) -> String {
 mod tests {
     use std::{ffi::OsString, process::ExitCode};
 
-    use crate::cli::{EXIT_CONFIG, dispatch_all};
+    use crate::cli::{EXIT_CONFIG, dispatch};
 
     /// Imports a file with `--quiet`, and returns the exit code, the result and the report.
     fn import(text: &str) -> (ExitCode, String, String) {
@@ -118,7 +118,7 @@ mod tests {
         let args = ["roompin-controller", "import", "--quiet", file.path().to_str().unwrap()];
         let mut out = Vec::<u8>::new();
         let mut err = Vec::<u8>::new();
-        let exit = dispatch_all(args.map(OsString::from), &mut out, &mut err, |_| ExitCode::FAILURE, None);
+        let exit = dispatch(args.map(OsString::from), &mut out, &mut err, |_| ExitCode::FAILURE, |_| ExitCode::FAILURE);
 
         (exit, String::from_utf8(out).unwrap(), String::from_utf8(err).unwrap())
     }

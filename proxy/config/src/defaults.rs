@@ -10,8 +10,8 @@ use ipnet::{IpNet, Ipv4Net, Ipv6Net};
 use router_core::bans::Bans;
 
 use crate::{
-    AccessLog, Admin, Config, Extensions, Front, HttpProbe, Log, LogFormat, ProbePorts, ProbeTiming, Probes, Rejoin,
-    Rooms, Shards, Shutdown, TlsVersion, Tunnels, Upstream,
+    AccessLog, Admin, Config, Front, HttpProbe, Log, LogFormat, ProbeTiming, Probes, Rejoin, Rooms, Shards, Shutdown,
+    TcpProbe, TlsVersion, Tunnels, Upstream,
 };
 
 const fn secs(n: u64) -> Duration {
@@ -205,6 +205,8 @@ impl Default for Config {
             upstream: Upstream::default(),
             shards: Shards::default(),
             probes: Probes::default(),
+            jitsi: None,
+            shard_module: None,
             admin: Admin::default(),
             haproxy_names: None,
             snapshot: None,
@@ -224,6 +226,7 @@ impl Default for Front {
             head_timeout: HEAD_TIMEOUT,
             head_max_bytes: HEAD_MAX_BYTES,
             keepalive: KEEPALIVE,
+            http2_keepalive: HTTP2_KEEPALIVE,
             keepalive_requests: None,
             body_timeout: BODY_TIMEOUT,
             body_rate: BODY_RATE,
@@ -242,22 +245,9 @@ impl Default for Front {
             deny: Vec::new(),
             has_default_trust: true,
             deny_file: None,
+            request_headers: Vec::new(),
             response_headers: Vec::new(),
             error_page: None,
-        }
-    }
-}
-
-impl Default for Extensions {
-    fn default() -> Self {
-        Self {
-            jitsi: None,
-            shard_module: None,
-            probe_ports: ProbePorts::default(),
-            is_rejoin_automatic: false,
-            request_headers: Vec::new(),
-            http2_keepalive: HTTP2_KEEPALIVE,
-            fail_over_to_drained: true,
         }
     }
 }
@@ -272,6 +262,7 @@ impl Default for Rooms {
             banned: Bans::default(),
             banned_file: None,
             tenant_in_key: true,
+            fail_over_to_drained: true,
             prefer: Arc::default(),
             key_file: None,
         }
@@ -307,7 +298,7 @@ impl Default for Upstream {
 
 impl Default for Probes {
     fn default() -> Self {
-        Self { tcp: Some(ProbeTiming::default()), http: Some(HttpProbe::default()), agent: None, grace: PROBE_GRACE }
+        Self { tcp: Some(TcpProbe::default()), http: Some(HttpProbe::default()), agent: None, grace: PROBE_GRACE }
     }
 }
 
@@ -321,6 +312,7 @@ impl Default for HttpProbe {
     fn default() -> Self {
         Self {
             timing: ProbeTiming::default(),
+            port: None,
             path: BOSH_PATH.into(),
             host: None,
             expect: vec![PROBE_EXPECT],

@@ -16,6 +16,8 @@ pub struct Front {
     pub head_max_bytes: usize,
     /// Idle timeout of a keep-alive connection between requests. Default 95 s.
     pub keepalive: Duration,
+    /// Maximum idle time of an HTTP/2 connection. Default 10 s.
+    pub http2_keepalive: Duration,
     /// Maximum number of requests per connection; `None` (the default, as in HAProxy) means unlimited.
     pub keepalive_requests: Option<u32>,
     /// Base timeout for receiving a request body. `body_rate` extends it as data arrives. Default 60 s.
@@ -51,6 +53,8 @@ pub struct Front {
     pub deny: Vec<ipnet::IpNet>,
     /// File with more networks to deny. It is reloaded when it changes.
     pub deny_file: Option<ListFile<ipnet::IpNet>>,
+    /// Headers to set on every request to a shard. An empty value removes the header.
+    pub request_headers: Vec<(http::HeaderName, http::HeaderValue)>,
     /// Headers to set on every response. An empty value removes the header.
     pub response_headers: Vec<(http::HeaderName, http::HeaderValue)>,
     /// HTML body of the proxy's own 502, 503 and 504 responses.
@@ -77,6 +81,8 @@ pub struct Rejoin {
     /// The values of `hosts.muc` in `config.js`, in lower case and without a tenant. The list is empty if the feature is
     /// off, or if the proxy reads the values from the shards.
     pub muc_domains: Vec<String>,
+    /// Whether the domains come from the shards' `config.js` instead.
+    pub is_automatic: bool,
     /// Whether clients other than browsers are also asked to rejoin. Default `false`.
     pub mobile_apps: bool,
 }

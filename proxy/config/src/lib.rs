@@ -61,9 +61,9 @@ pub use self::{
     hosts::{Advertise, HostError, Peer},
     jitsi::{Jitsi, Login},
     list_file::ListFile,
-    load::{Checked, Loaded, MAX_FILE_BYTES, check_without_files},
+    load::{Loaded, MAX_FILE_BYTES, check_without_files},
     media::{BridgeSource, MachinesSource, Media},
-    probes::{HttpProbe, ProbePorts, ProbeTiming, Probes},
+    probes::{HttpProbe, ProbeTiming, Probes, TcpProbe},
     process::{AccessLog, Admin, Log, LogFormat, Shutdown, Upgrade},
     relays::{MAX_PASSTHROUGH, Passthrough, Relays, TURN_SERVER},
     report::{At, ConfigErrors, Finding, report_warnings},
@@ -100,6 +100,10 @@ pub struct Config {
     pub shards: Shards,
     /// Health checks of shards.
     pub probes: Probes,
+    /// The Jitsi site; `None` disables the meeting check.
+    pub jitsi: Option<Jitsi>,
+    /// The exchange of meetings' records with the shard module; `None` disables it.
+    pub shard_module: Option<ShardModule>,
     /// The admin port.
     pub admin: Admin,
     /// Names for the additional HAProxy-compatible metrics; `None` disables those metrics.
@@ -132,24 +136,4 @@ impl Config {
         let fronts = &self.front.trusted_proxies;
         self.tls.is_none() && !fronts.is_empty() && fronts.iter().all(|front| front.addr().is_loopback())
     }
-}
-
-/// Further settings of the configuration file. They are kept outside [`Config`], because adding a field to that struct
-/// would break programs written for earlier releases.
-#[derive(Clone, Debug)]
-pub struct Extensions {
-    /// The `jitsi` section; `None` disables the meeting check.
-    pub jitsi: Option<Jitsi>,
-    /// The `shard_module` section; `None` disables it.
-    pub shard_module: Option<ShardModule>,
-    /// The ports of the health checks.
-    pub probe_ports: ProbePorts,
-    /// Whether the domains of `tunnels.rejoin` come from the shards' `config.js`.
-    pub is_rejoin_automatic: bool,
-    /// `front.request_headers`: headers to set on every request to a shard. An empty value removes the header.
-    pub request_headers: Vec<(http::HeaderName, http::HeaderValue)>,
-    /// `front.http2_keepalive`: maximum idle time of an HTTP/2 connection.
-    pub http2_keepalive: std::time::Duration,
-    /// `rooms.fail_over_to_drained`: whether a drained shard is the last resort for the rooms of failed shards.
-    pub fail_over_to_drained: bool,
 }

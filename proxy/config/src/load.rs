@@ -7,8 +7,8 @@ use std::{
 };
 
 use crate::{
-    Admin, Config, Extensions, defaults, lookalikes,
-    lookalikes::Lookalikes,
+    Admin, Config, defaults,
+    lookalikes::{self, Lookalikes},
     node, read,
     report::{At, ConfigErrors, FILE_NOT_OPENED, Finding, Report},
     section::{Context, Field, Section},
@@ -24,14 +24,6 @@ pub struct Loaded {
     pub config: Config,
     /// Warnings about settings that are valid but probably unintended, in file order.
     pub warnings: Vec<Finding>,
-}
-
-/// A valid configuration, with the sections and details that the public [`Loaded`] has no fields for.
-pub struct Checked {
-    /// The configuration and its warnings.
-    pub loaded: Loaded,
-    /// The settings that `Config` has no fields for.
-    pub extensions: Extensions,
     /// Omitted settings that would have another default under systemd.
     pub systemd_defaults: Vec<&'static str>,
 }
@@ -45,7 +37,8 @@ impl Config {
     /// # Errors
     /// Returns all errors in the file, or the reason why it cannot be read.
     pub fn load(path: &Path) -> Result<Loaded, ConfigErrors> {
-        Checked::load(path).map(|checked| checked.loaded)
+        let (source, encoding_warning) = read_text(path)?;
+        Ok(Self::parse(&source, path)?.with_warnings(encoding_warning))
     }
 
     /// Parses and validates the text of a file. `path` appears in messages, and relative paths are resolved against its
@@ -54,40 +47,27 @@ impl Config {
     /// # Errors
     /// Returns all errors in the text.
     pub fn parse(source: &str, path: &Path) -> Result<Loaded, ConfigErrors> {
-        Checked::parse(source, path).map(|checked| checked.loaded)
-    }
-}
-
-impl Checked {
-    /// Reads and validates a file, like [`Config::load`].
-    pub fn load(path: &Path) -> Result<Self, ConfigErrors> {
-        let (source, encoding_warning) = read_text(path)?;
-        let mut checked = Self::parse(&source, path)?;
-        checked.add_warnings(encoding_warning);
-        Ok(checked)
-    }
-
-    /// Parses and validates the text of a file, like [`Config::parse`].
-    pub fn parse(source: &str, path: &Path) -> Result<Self, ConfigErrors> {
-        let (mut checked, warnings) = explaining_lookalikes(source, path, |source| {
+        let (loaded, warnings) = explaining_lookalikes(source, path, |source| {
             let report = Report::default();
             let config = read_source(source, path, &report);
             let systemd_defaults = report.systemd_defaults.take();
             match (config, report.finish()) {
-                (Some((config, extensions)), (errors, warnings)) if errors.is_empty() => {
-                    Ok(Self { loaded: Loaded { config, warnings }, extensions, systemd_defaults })
+                (Some(config), (errors, warnings)) if errors.is_empty() => {
+                    Ok(Loaded { config, warnings, systemd_defaults })
                 }
                 (_, (errors, _)) => Err(errors),
             }
         })?;
 
-        checked.add_warnings(warnings);
-        Ok(checked)
+        Ok(loaded.with_warnings(warnings))
     }
+}
 
-    fn add_warnings(&mut self, warnings: impl IntoIterator<Item = Finding>) {
-        self.loaded.warnings.extend(warnings);
-        self.loaded.warnings.sort_by_key(|warning| warning.at);
+impl Loaded {
+    fn with_warnings(mut self, warnings: impl IntoIterator<Item = Finding>) -> Self {
+        self.warnings.extend(warnings);
+        self.warnings.sort_by_key(|warning| warning.at);
+        self
     }
 }
 
@@ -170,7 +150,7 @@ fn explaining_lookalikes<T>(
 }
 
 /// Reads as much of the configuration as possible. Returns `None` only after adding an error to `report`.
-pub(crate) fn read_source(source: &str, path: &Path, report: &Report) -> Option<(Config, Extensions)> {
+pub(crate) fn read_source(source: &str, path: &Path, report: &Report) -> Option<Config> {
     with_root(source, path, report, read::config)
 }
 

@@ -9,7 +9,7 @@ use router_core::registry::ProbeKind;
 pub struct Probes {
     /// TCP connect check. Enabled by default unless `http` is configured. An agent check does not replace it: failed
     /// connections to an agent are ignored, so an agent check alone would never detect a dead shard.
-    pub tcp: Option<ProbeTiming>,
+    pub tcp: Option<TcpProbe>,
     /// HTTP GET check. Enabled by default unless `tcp` is off.
     pub http: Option<HttpProbe>,
     /// HAProxy agent check, for shards with an agent port. Enabled by default if there is such a shard.
@@ -23,7 +23,7 @@ impl Probes {
     #[must_use]
     pub fn timing(&self, kind: ProbeKind) -> Option<&ProbeTiming> {
         match kind {
-            ProbeKind::Tcp => self.tcp.as_ref(),
+            ProbeKind::Tcp => self.tcp.as_ref().map(|probe| &probe.timing),
             ProbeKind::Http => self.http.as_ref().map(|probe| &probe.timing),
             ProbeKind::Agent => self.agent.as_ref(),
         }
@@ -46,11 +46,22 @@ pub struct ProbeTiming {
     pub fast: bool,
 }
 
+/// The `probes.tcp` section: the TCP connect check.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct TcpProbe {
+    /// Interval, timeout and thresholds.
+    pub timing: ProbeTiming,
+    /// Port to connect to instead of the shard's own, with neither TLS nor the PROXY protocol.
+    pub port: Option<u16>,
+}
+
 /// The `probes.http` section: the HTTP health check.
 #[derive(Clone, Debug, PartialEq)]
 pub struct HttpProbe {
     /// Interval, timeout and thresholds.
     pub timing: ProbeTiming,
+    /// Port to connect to instead of the shard's own, with neither TLS nor the PROXY protocol.
+    pub port: Option<u16>,
     /// Path to request, such as `/about/health`. Default `/http-bind`.
     pub path: String,
     /// `Host` header to send. `None`: the shard's name.
@@ -60,14 +71,4 @@ pub struct HttpProbe {
     /// Whether a shard is allowed not to serve `path`, so that a 4xx status counts as a success. This is set for the
     /// default path.
     pub may_lack: bool,
-}
-
-/// Ports to which health checks connect instead of the shard's own port. A check on such a port uses neither TLS nor
-/// the PROXY protocol.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct ProbePorts {
-    /// `probes.tcp.port`
-    pub tcp: Option<u16>,
-    /// `probes.http.port`
-    pub http: Option<u16>,
 }

@@ -28,8 +28,8 @@ use self::{
     prefer::parameter,
 };
 use crate::{
-    AccessLog, Admin, Config, Extensions, Jitsi, Log, LogFormat, Rooms, ShardModule, Shards, Shutdown, Tunnels,
-    Upstream, ban, defaults, haproxy_names, list_file,
+    AccessLog, Admin, Config, Jitsi, Log, LogFormat, Rooms, ShardModule, Shards, Shutdown, Tunnels, Upstream, ban,
+    defaults, haproxy_names, list_file,
     report::clip,
     secret,
     section::{Field, Section, Switch},
@@ -41,7 +41,7 @@ const MAX_BANNED: usize = 1000;
 const MAX_PARAMETERS: usize = 16;
 
 /// Reads the whole file. Invalid fields get their default values, and their errors are added to the report.
-pub(crate) fn config(root: &mut Section<'_>) -> (Config, Extensions) {
+pub(crate) fn config(root: &mut Section<'_>) -> Config {
     let media = if let Switch::On(section) = root.switch("media") { Some(section) } else { None };
     let mut tls = if let Switch::On(section) = root.switch("tls") { Some(section) } else { None };
     let has_relays = tls.as_mut().is_some_and(relays::are_given);
@@ -57,20 +57,13 @@ pub(crate) fn config(root: &mut Section<'_>) -> (Config, Extensions) {
     let shards = if without_shards { Shards::default() } else { shards::read(root, &listen_addresses) };
     let tls = tls.map(|section| tls::read(section, &listen, cluster.is_some()));
     let routes = routes::read(root, &listen, &admin, tls.as_ref());
-    let mut front_section = root.section("front");
-    let request_headers = front::request_headers(&mut front_section);
-    let http2_keepalive = front_section.duration("http2_keepalive", defaults::HTTP2_KEEPALIVE, SECOND, HOUR);
-    let mut front = front::read(front_section, &listen, &routes);
+    let mut front = front::read(root.section("front"), &listen, &routes);
     if front.has_default_trust && shards.kubernetes.iter().any(|source| source.kubeconfig.is_none()) {
         front.trusted_proxies.push(defaults::SHARED_ADDRESS_SPACE);
     }
 
     let jitsi = Jitsi::read(root);
-    let (probes, probe_ports) = probes::read(root.section("probes"), &shards, jitsi.as_ref());
-    let (tunnels, is_rejoin_automatic) = tunnels(root.section("tunnels"), jitsi.is_some());
-
-    let mut rooms_section = root.section("rooms");
-    let fail_over_to_drained = rooms_section.read("fail_over_to_drained", true, Field::boolean);
+    let probes = probes::read(root.section("probes"), &shards, jitsi.as_ref());
 
     let is_alone = cluster.is_none();
     let mut config = Config {
@@ -79,11 +72,13 @@ pub(crate) fn config(root: &mut Section<'_>) -> (Config, Extensions) {
         threads: root.number("threads", defaults::THREADS, 0, 1024),
         front,
         routes,
-        rooms: rooms(rooms_section),
-        tunnels,
+        rooms: rooms(root.section("rooms")),
+        tunnels: tunnels(root.section("tunnels"), jitsi.is_some()),
         upstream: upstream(root.section("upstream")),
         probes,
         shards,
+        jitsi,
+        shard_module: ShardModule::read(root),
         admin,
         haproxy_names: haproxy_names::read(root.section("metrics")),
         snapshot: snapshot::read(root, !without_shards),
@@ -103,7 +98,7 @@ pub(crate) fn config(root: &mut Section<'_>) -> (Config, Extensions) {
         // These sections indicate that `shards` is missing by mistake.
         ("rooms", !only_media && root.field("rooms").is_some()),
         ("probes", !only_media && root.field("probes").is_some()),
-        ("front.request_headers", !request_headers.is_empty()),
+        ("front.request_headers", !config.front.request_headers.is_empty()),
         ("cluster", config.cluster.is_some()),
         ("haproxy", config.haproxy.is_some()),
     ];
@@ -121,19 +116,7 @@ pub(crate) fn config(root: &mut Section<'_>) -> (Config, Extensions) {
     warnings::labels(root, &config);
     warnings::cluster(root, &config);
 
-    let shard_module = ShardModule::read(root);
-    (
-        config,
-        Extensions {
-            jitsi,
-            shard_module,
-            probe_ports,
-            is_rejoin_automatic,
-            request_headers,
-            http2_keepalive,
-            fail_over_to_drained,
-        },
-    )
+    config
 }
 
 fn rooms(mut s: Section<'_>) -> Rooms {
@@ -148,6 +131,7 @@ fn rooms(mut s: Section<'_>) -> Rooms {
     other_parameters.retain(|name| *name != room && prefer.release_parameter.as_ref() != Some(name));
 
     Rooms {
+        fail_over_to_drained: s.read("fail_over_to_drained", defaults.fail_over_to_drained, Field::boolean),
         banned: banned.into_iter().flatten().map(|(_, pattern)| pattern).collect(),
         banned_file: s.optional("banned_file", |field| list_file::read(&field.file()?)),
         tenant_in_key: s.read("tenant_in_key", defaults.tenant_in_key, Field::boolean),
@@ -195,17 +179,15 @@ fn banned_pattern(field: &Field<'_>) -> Result<Pattern, String> {
 }
 
 /// Reads the section, and also returns whether the rejoin is automatic.
-fn tunnels(mut s: Section<'_>, has_jitsi: bool) -> (Tunnels, bool) {
+fn tunnels(mut s: Section<'_>, has_jitsi: bool) -> Tunnels {
     let defaults = Tunnels::default();
-    let (rejoin, is_rejoin_automatic) = rejoin::read(&mut s, has_jitsi);
 
-    let tunnels = Tunnels {
+    Tunnels {
         idle: s.duration("idle", defaults.idle, SECOND, 7 * DAY),
         buffer_max_bytes: s.read("buffer_max_bytes", defaults.buffer_max_bytes, |f| f.size(4 * 1024, 64 * 1024)),
         handshake_timeout: s.duration("handshake_timeout", defaults.handshake_timeout, 100 * MILLISECOND, 5 * MINUTE),
-        rejoin,
-    };
-    (tunnels, is_rejoin_automatic)
+        rejoin: rejoin::read(&mut s, has_jitsi),
+    }
 }
 
 fn upstream(mut s: Section<'_>) -> Upstream {

@@ -18,6 +18,8 @@ pub struct Rooms {
     pub banned_file: Option<ListFile<Pattern>>,
     /// Whether rooms with the same name in different tenants are placed independently. Default `true`.
     pub tenant_in_key: bool,
+    /// Whether a drained shard is the last resort for the rooms of failed shards. Default `true`.
+    pub fail_over_to_drained: bool,
     /// Rules for preferring some shards when a new room is placed. Default: no preference.
     pub prefer: Arc<Rules>,
     /// Query parameter that names the room. Default `room`.

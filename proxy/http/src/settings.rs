@@ -7,7 +7,7 @@ use std::{net::IpAddr, sync::Arc, time::Duration};
 use http::{HeaderName, HeaderValue};
 use ipnet::IpNet;
 use proxy_base::socket_options::LOST_PEER_TIMEOUT;
-use proxy_config::{AccessLog, AcmeChallenge, Config, Extensions, Front, Jitsi, RouteAction, Tunnels, Upstream};
+use proxy_config::{AccessLog, AcmeChallenge, Config, Front, Jitsi, RouteAction, Tunnels, Upstream};
 use proxy_routing::routing::{RequestTarget, Routed, service::RouteTlsError};
 use router_core::{
     bans::Bans,
@@ -54,15 +54,15 @@ impl Settings {
     ///
     /// # Errors
     /// Fails if a route's CA file has become unusable since validation.
-    pub fn of(config: &Config, extensions: &Extensions) -> Result<Self, RouteTlsError> {
-        let public = extensions.jitsi.as_ref().map(Jitsi::host_name);
+    pub fn of(config: &Config) -> Result<Self, RouteTlsError> {
+        let public = config.jitsi.as_ref().map(Jitsi::host_name);
         let acme = config.tls.as_ref().and_then(|tls| tls.acme.as_ref());
         let tls_alpn = acme.filter(|acme| acme.challenge == AcmeChallenge::TlsAlpn01);
 
         Ok(Self {
             front: config.front.clone(),
-            http2_keepalive: extensions.http2_keepalive,
-            shard_headers: extensions.request_headers.clone(),
+            http2_keepalive: config.front.http2_keepalive,
+            shard_headers: config.front.request_headers.clone(),
             room_parameters: [&config.rooms.parameter]
                 .into_iter()
                 .chain(&config.rooms.other_parameters)

@@ -13,7 +13,7 @@ mod shared_port;
 use std::{fs, os::unix::fs::PermissionsExt, path::Path};
 
 use clap::Parser;
-use proxy_config::Checked;
+use proxy_config::{Config, Loaded};
 
 use super::*;
 use crate::{limits::FileError, verdict::Verdict};
@@ -61,10 +61,10 @@ struct Cli {
 }
 
 /// Loads a printed result beside the key that it names.
-fn checked(yaml: &str) -> Checked {
+fn checked(yaml: &str) -> Loaded {
     let directory = tempfile::tempdir().unwrap();
     fs::write(directory.path().join("room.key"), Key::Room.generate().unwrap()).unwrap();
-    Checked::parse(yaml, &directory.path().join("roompin.yaml")).unwrap()
+    Config::parse(yaml, &directory.path().join("roompin.yaml")).unwrap()
 }
 
 /// Runs the command with `--quiet` on a file that holds `text`. Returns the result and the report, or the error.

@@ -30,7 +30,7 @@ use std::{
 
 use arc_swap::{ArcSwap, ArcSwapOption};
 use parking_lot::Mutex;
-use proxy_config::{Config, Extensions, Jitsi};
+use proxy_config::{Config, Jitsi};
 use proxy_routing::routing::Routing;
 use router_core::{
     shard::ShardName,
@@ -105,13 +105,13 @@ impl MeetingCheck {
 
     /// Applies the `jitsi` section and `tunnels.rejoin`. Call this before discovery reports the configuration's shards,
     /// because it determines whether new shards start as unverified.
-    pub fn configure(&self, config: &Config, extensions: &Extensions, routing: &Routing) {
-        self.settings.store(extensions.jitsi.clone().map(Arc::new));
+    pub fn configure(&self, config: &Config, routing: &Routing) {
+        self.settings.store(config.jitsi.clone().map(Arc::new));
         self.verification.store(Verification::new(config).map(Arc::new));
         routing.router.set_initial_fitness(self.initial_fitness());
 
         *self.requested.lock() = Some(Instant::now());
-        self.update_rejoin(Some(&RejoinPolicy::new(config, extensions)));
+        self.update_rejoin(Some(&RejoinPolicy::new(config)));
     }
 
     /// Returns the fitness of a shard that is discovered now. At start-up, when no shard has a result yet, the shards

@@ -31,7 +31,7 @@ use proxy_base::{
     events::{Category, Severity},
     log::LogThrottle,
 };
-use proxy_config::{Config, Extensions};
+use proxy_config::Config;
 use proxy_routing::routing::Routing;
 use router_core::{
     room::RoomKey,
@@ -110,9 +110,9 @@ impl Modules {
         })
     }
 
-    pub fn configure(&self, config: &Config, extensions: &Extensions) {
-        let section = extensions.shard_module.clone();
-        let jitsi = extensions.jitsi.as_ref();
+    pub fn configure(&self, config: &Config) {
+        let section = config.shard_module.clone();
+        let jitsi = config.jitsi.as_ref();
 
         self.store.lock().max_bytes = section.as_ref().map_or(0, |section| section.memory);
         self.settings.store(section.map(|section| Arc::new(Settings::new(section.key_file, config, jitsi))));

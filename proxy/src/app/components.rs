@@ -4,7 +4,7 @@ use std::sync::{Arc, OnceLock};
 
 use anyhow::Context;
 use proxy_base::{liveness::TASKS, readiness::Readiness};
-use proxy_config::{Config, Extensions, secret, shard_tls::ClientTls};
+use proxy_config::{Config, secret, shard_tls::ClientTls};
 use proxy_http::{
     ProxyState, list_reload,
     tls::{Tls, cert_store::CertificateStatus},
@@ -88,7 +88,6 @@ pub(super) fn routing(
 /// to shards for both health checks and proxied requests.
 pub(super) fn watch_shards(
     config: &Config,
-    extensions: &Extensions,
     base: &Base,
     updates: &ShardUpdates,
     events: DiscoveryEvents,
@@ -98,7 +97,7 @@ pub(super) fn watch_shards(
     tokio::spawn(TASKS.essential("shard updates", updates.clone().run(inbox, base.clock)));
 
     let events = updates::awaiting_discovery(events, updates);
-    updates.publish(&base.router.set_last_resort(extensions.fail_over_to_drained));
+    updates.publish(&base.router.set_last_resort(config.rooms.fail_over_to_drained));
     let annotate = updates::apply_annotations(updates, base.clock);
     base.router.set_lookups(discovery::lookups(&config.shards));
     let discovery = Discovery::spawn_with(&config.shards, inputs.clone(), events, annotate);
@@ -107,12 +106,11 @@ pub(super) fn watch_shards(
     let connector = Connector::default();
     connector.set(ClientTls::from_shards(&config.shards).map_err(anyhow::Error::msg)?);
     connector.set_send_proxy(config.shards.send_proxy);
-    connector.set_site(extensions.jitsi.clone());
+    connector.set_site(config.jitsi.clone());
 
     let watched = updates.watch();
     let prober = Prober::spawn(
         &config.probes,
-        extensions.probe_ports,
         watched,
         inputs,
         health_events,
@@ -126,14 +124,13 @@ pub(super) fn watch_shards(
 /// Starts the tasks of the shard modules and the meeting check. They are idle until they are configured.
 pub(super) fn start_modules(
     config: &Config,
-    extensions: &Extensions,
     meeting_check: &Arc<MeetingCheck>,
     routing: &Arc<Routing>,
     connector: &Connector,
     updates: &ShardUpdates,
 ) -> Arc<Modules> {
     let modules = Modules::new(routing);
-    modules.configure(config, extensions);
+    modules.configure(config);
 
     let task = follow_shards(Arc::clone(&modules), connector.clone(), updates.watch());
     tokio::spawn(TASKS.essential("shard modules", task));

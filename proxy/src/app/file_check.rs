@@ -8,7 +8,7 @@ use std::{
 };
 
 use proxy_base::liveness::TASKS;
-use proxy_config::Checked;
+use proxy_config::Config;
 use proxy_status::admin::AdminState;
 use tokio::time::{Instant, sleep};
 
@@ -51,6 +51,6 @@ fn first_error(path: &Path) -> Option<String> {
         return None;
     }
 
-    let errors = Checked::load(path).err()?;
+    let errors = Config::load(path).err()?;
     errors.to_string().lines().next().map(String::from)
 }

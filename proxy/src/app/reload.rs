@@ -11,7 +11,7 @@ use proxy_base::{
     liveness::TASKS,
     log::LogHandle,
 };
-use proxy_config::{Checked, Config, Extensions, secret, shard_tls::ClientTls};
+use proxy_config::{Config, secret, shard_tls::ClientTls};
 use proxy_http::{ProxyState, limits::Capacity, settings::Settings, tls::Tls};
 use proxy_media::MediaRouter;
 use proxy_routing::{
@@ -46,7 +46,6 @@ pub(crate) struct Reloader {
 /// A validated configuration and the secrets that it refers to, all loaded before anything is changed.
 struct LoadedConfig {
     config: Config,
-    extensions: Extensions,
     warnings: Vec<String>,
     token: Option<String>,
     keys: Option<Keys>,
@@ -113,12 +112,12 @@ impl Reloader {
         };
 
         let path = self.path.clone();
-        let loaded = TASKS.file_io("configuration reload", move || Checked::load(&path)).await;
-        let Checked { mut loaded, extensions, .. } =
+        let loaded = TASKS.file_io("configuration reload", move || Config::load(&path)).await;
+        let mut loaded =
             loaded.map_err(|error| fixable(error.to_string()))?.map_err(|errors| fixable(errors.to_string()))?;
 
         let mut warnings: Vec<_> = loaded.warnings.iter().map(|warning| format!("{file}:{warning}")).collect();
-        if self.admin.modules.is_enabled() && extensions.shard_module.is_none() {
+        if self.admin.modules.is_enabled() && loaded.config.shard_module.is_none() {
             warnings.push(MODULE_REMOVED.into());
         }
         for warning in &warnings {
@@ -155,17 +154,17 @@ impl Reloader {
         let keys = keys.map_err(|(field, error)| fixable(format!("{field} {error}")))?;
         let client_tls = ClientTls::from_shards(&config.shards).map_err(fixable)?;
 
-        let copies = (config.clone(), extensions.clone());
-        let settings = TASKS.file_io("configuration reload", move || Settings::of(&copies.0, &copies.1)).await;
+        let copy = config.clone();
+        let settings = TASKS.file_io("configuration reload", move || Settings::of(&copy)).await;
         let settings =
             settings.map_err(|error| fixable(error.to_string()))?.map_err(|error| fixable(error.to_string()))?;
         let acme = acme::Settings::of(&config).map_err(|error| fixable(error.to_string()))?;
 
-        Ok(LoadedConfig { config, extensions, warnings, token, keys, client_tls, settings, acme, capacity })
+        Ok(LoadedConfig { config, warnings, token, keys, client_tls, settings, acme, capacity })
     }
 
     async fn replace(&mut self, new: LoadedConfig) -> Result<Vec<String>, RefusedReload> {
-        let LoadedConfig { config, extensions, warnings, token, keys, client_tls, settings, acme, capacity } = new;
+        let LoadedConfig { config, warnings, token, keys, client_tls, settings, acme, capacity } = new;
 
         // This is the last step that can fail and the first that takes effect, which keeps the reload atomic.
         if let (Some(tls), Some(settings)) = (self.tls.clone(), config.tls.clone()) {
@@ -182,11 +181,11 @@ impl Reloader {
         self.shared.budgets.set_capacity(capacity);
         self.shared.connector.set(client_tls);
         self.shared.connector.set_send_proxy(config.shards.send_proxy);
-        self.shared.connector.set_site(extensions.jitsi.clone());
-        self.shared.routing.set_site(extensions.jitsi.as_ref());
+        self.shared.connector.set_site(config.jitsi.clone());
+        self.shared.routing.set_site(config.jitsi.as_ref());
         self.shared.settings.store(Arc::new(settings));
-        self.admin.modules.configure(&config, &extensions);
-        self.admin.meeting_check.configure(&config, &extensions, &self.shared.routing);
+        self.admin.modules.configure(&config);
+        self.admin.meeting_check.configure(&config, &self.shared.routing);
 
         let connections_differ =
             self.config.shards.tls != config.shards.tls || self.config.shards.send_proxy != config.shards.send_proxy;
@@ -201,7 +200,7 @@ impl Reloader {
             mesh.set_keys(keys);
         }
 
-        self.apply_settings(config, &extensions).await;
+        self.apply_settings(config).await;
         // This comes last, so that the listeners respond to challenges for new domains before an order starts.
         if let Some(handle) = &self.acme {
             handle.replace(acme);
@@ -209,13 +208,13 @@ impl Reloader {
         Ok(warnings)
     }
 
-    async fn apply_settings(&mut self, new: Config, extensions: &Extensions) {
+    async fn apply_settings(&mut self, new: Config) {
         if let Err(error) = self.log.set(&new.log) {
             tracing::error!("log: {error}");
         }
 
         self.shared.routing.router.set_rules(Arc::clone(&new.rooms.prefer));
-        self.admin.configure(&new, extensions);
+        self.admin.configure(&new);
         self.shared.metrics.relays.configure(&new);
         self.shared.routing.router.set_limits(new.rooms.ttl, new.rooms.max_pins);
 
@@ -227,11 +226,11 @@ impl Reloader {
         }
 
         self.shared.metrics.set_haproxy_names(new.haproxy_names.clone());
-        self.prober.replace_with_ports(&new.probes, extensions.probe_ports);
+        self.prober.replace(&new.probes);
         // Update the shard registry after reconfiguring the health checks, so that late results from a disabled health
         // check are ignored.
         self.updates.publish(&self.shared.routing.router.set_registry(registry_settings(&new.probes)));
-        self.updates.publish(&self.shared.routing.router.set_last_resort(extensions.fail_over_to_drained));
+        self.updates.publish(&self.shared.routing.router.set_last_resort(new.rooms.fail_over_to_drained));
 
         if new.shards.is_empty() {
             self.shared.readiness.set_needs_shard(false);

@@ -11,7 +11,7 @@ use proxy_base::{
     liveness::TASKS,
     readiness::Readiness,
 };
-use proxy_config::{Config, Extensions};
+use proxy_config::Config;
 use proxy_haproxy::metrics::PeeringMetrics;
 use proxy_http::{
     ProxyState,
@@ -91,7 +91,6 @@ impl Components {
     pub(super) async fn start(
         path: &Path,
         config: &Config,
-        extensions: Extensions,
         base: &Base,
         bound: Bound,
         mut snapshots: Option<Snapshots>,
@@ -149,19 +148,18 @@ impl Components {
         }
 
         let routing = routing(base, &tunnels, moves, sessions, membership.as_ref());
-        routing.set_site(extensions.jitsi.as_ref());
+        routing.set_site(config.jitsi.as_ref());
 
         let discovery_events = updates::discovery_events(metrics, &readiness, *clock);
         let media = media.map(|port| (port, MediaParts::new(metrics, *clock, &readiness, &discovery_events)));
 
         let logins = config.snapshot.as_ref().map(|it| snapshot::logins::load(&it.path));
         let meeting_check = Arc::new(MeetingCheck::restoring(logins.unwrap_or_default()));
-        meeting_check.configure(config, &extensions, &routing);
+        meeting_check.configure(config, &routing);
         takeover.import(&state::early_owners(&meeting_check), *clock);
 
-        let (discovery, prober, connector) =
-            watch_shards(config, &extensions, base, &updates, discovery_events, &failure_reports)?;
-        let modules = start_modules(config, &extensions, &meeting_check, &routing, &connector, &updates);
+        let (discovery, prober, connector) = watch_shards(config, base, &updates, discovery_events, &failure_reports)?;
+        let modules = start_modules(config, &meeting_check, &routing, &connector, &updates);
 
         let (reload_requests, reloads) = mpsc::channel(1);
         let state = admin_state(config, &routing, &modules, &updates, &readiness, tls.clone())?
@@ -171,7 +169,7 @@ impl Components {
             .with_connector(connector.clone())
             .with_snapshot_writer(snapshots.as_ref().map(|snapshots| Arc::clone(&snapshots.writer)))
             .with_override_store(snapshots.as_ref().map(|snapshots| Arc::clone(&snapshots.overrides)));
-        state.configure(config, &extensions);
+        state.configure(config);
         metrics.relays.configure(config);
 
         let mut admin = AdminPort::new(admin, state);
@@ -199,7 +197,7 @@ impl Components {
             pools: std::array::from_fn(|_| Pool::new(workers.len())),
             connector,
             failure_reports,
-            settings: ArcSwap::from_pointee(Settings::of(config, &extensions)?),
+            settings: ArcSwap::from_pointee(Settings::of(config)?),
             readiness: readiness.clone(),
             acme_thumbprint: arc_swap::ArcSwapOption::empty(),
         });

@@ -17,7 +17,7 @@ use std::{
 
 use common::manual;
 use proxy_config::{
-    Checked, ConfigErrors, Finding,
+    Config, ConfigErrors, Finding,
     new_site::{self, NewFiles, WriteError},
     report_warnings,
 };
@@ -112,13 +112,13 @@ fn initialise(options: &Init, out: &mut impl Write, err: &mut impl Write) -> Res
 
     files.add_keys(&template::keys(&plan))?;
 
-    let checked = Checked::parse(&text, &path)?;
+    let checked = Config::parse(&text, &path)?;
     if plan.host == Host::Systemd {
         service_access::check(&checked, options)?;
     }
     let written = files.finish(&text)?;
 
-    let _ = report_warnings(&path, &checked.loaded.warnings, err);
+    let _ = report_warnings(&path, &checked.warnings, err);
     let _ = write!(out, "{}", manual::for_this_machine(&advice::render(&plan, &written)));
     Ok(())
 }

@@ -38,7 +38,7 @@ use axum::{
 use parking_lot::Mutex;
 use proxy_base::readiness::Readiness;
 use proxy_base::{liveness::TASKS, metrics};
-use proxy_config::{Config, Extensions};
+use proxy_config::Config;
 use proxy_haproxy::HaproxyHandle;
 use proxy_media::{MediaMetrics, View};
 use proxy_meetings::{meeting_check::MeetingCheck, shard_module::Modules};
@@ -188,11 +188,11 @@ impl AdminState {
     }
 
     /// Applies the settings that change what the API reports.
-    pub fn configure(&self, config: &Config, extensions: &Extensions) {
+    pub fn configure(&self, config: &Config) {
         self.routing.tunnels.set_names(config.admin.room_names);
         self.room_names.store(config.admin.room_names, Ordering::Relaxed);
         self.expects_shards.store(!config.shards.is_empty(), Ordering::Relaxed);
-        self.settings.store(Arc::new(findings::Settings::new(config, extensions)));
+        self.settings.store(Arc::new(findings::Settings::new(config)));
     }
 
     /// Sets the refused reload that the status page shows, or clears it after a successful reload.

@@ -59,6 +59,8 @@ pub(super) fn read(mut s: Section<'_>, listen: &[(Option<Field<'_>>, SocketAddr)
         head_timeout: s.duration("head_timeout", defaults.head_timeout, 100 * MILLISECOND, 5 * MINUTE),
         head_max_bytes: s.read("head_max_bytes", defaults.head_max_bytes, |f| f.size(1024, 64 * 1024)),
         keepalive: s.duration("keepalive", defaults.keepalive, SECOND, HOUR),
+        http2_keepalive: s.duration("http2_keepalive", defaults::HTTP2_KEEPALIVE, SECOND, HOUR),
+        request_headers: request_headers(&mut s),
         keepalive_requests: s.read("keepalive_requests", defaults.keepalive_requests, |f| f.limit(1, u32::MAX)),
         body_timeout: s.duration("body_timeout", defaults.body_timeout, 100 * MILLISECOND, HOUR),
         body_rate: s.number("body_rate", defaults.body_rate, 1, 1_000_000_000),
@@ -114,8 +116,7 @@ fn redirect(field: &Field<'_>) -> Result<Option<u16>, String> {
     }
 }
 
-/// Reads `request_headers`, which the public [`Front`] has no field for.
-pub(super) fn request_headers(s: &mut Section<'_>) -> Vec<(HeaderName, HeaderValue)> {
+fn request_headers(s: &mut Section<'_>) -> Vec<(HeaderName, HeaderValue)> {
     for (name, field) in s.entries("request_headers", usize::MAX) {
         let name = name.to_ascii_lowercase().replace('_', "-");
         let is_own = |own: &&str| name == *own || own.ends_with('-') && name.starts_with(own);

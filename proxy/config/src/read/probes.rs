@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use crate::{
-    HttpProbe, Jitsi, ProbePorts, ProbeTiming, Probes, Shards, defaults,
+    HttpProbe, Jitsi, ProbeTiming, Probes, Shards, TcpProbe, defaults,
     section::{Field, Section, Switch},
     units::{HOUR, MILLISECOND, format_duration},
 };
@@ -15,34 +15,34 @@ const MAX_RANGES: usize = 32;
 const MAX_GRACE: Duration = Duration::from_secs(60);
 const MAX_PATH: usize = 1024;
 
-pub(super) fn read(mut s: Section<'_>, shards: &Shards, jitsi: Option<&Jitsi>) -> (Probes, ProbePorts) {
+pub(super) fn read(mut s: Section<'_>, shards: &Shards, jitsi: Option<&Jitsi>) -> Probes {
     let (tcp_switch, http_switch) = (s.switch("tcp"), s.switch("http"));
     let is_tcp_off = matches!(tcp_switch, Switch::Off);
-    let mut ports = ProbePorts::default();
 
-    let mut tcp = None;
-    if let Switch::On(mut section) = tcp_switch {
-        ports.tcp = port(&mut section);
-        tcp = Some(timing(&mut section));
-    }
+    let tcp = match tcp_switch {
+        Switch::On(mut section) => Some(TcpProbe { port: port(&mut section), timing: timing(&mut section) }),
+        Switch::Off | Switch::Absent => None,
+    };
 
     // A configured HTTP check of the shard's own port covers what the TCP check would find.
     let mut needs_tcp = !is_tcp_off;
     let mut http = match http_switch {
-        Switch::On(mut section) => {
-            ports.http = port(&mut section);
-            needs_tcp &= ports.http.is_some();
-            Some(http(section, ports.http.is_some(), jitsi))
+        Switch::On(section) => {
+            let http = http(section, jitsi);
+            needs_tcp &= http.port.is_some();
+            Some(http)
         }
-        Switch::Absent if !is_tcp_off => {
-            Some(HttpProbe { timing: tcp.clone().unwrap_or_default(), path: bosh_path(jitsi), ..HttpProbe::default() })
-        }
+        Switch::Absent if !is_tcp_off => Some(HttpProbe {
+            timing: tcp.clone().unwrap_or_default().timing,
+            path: bosh_path(jitsi),
+            ..HttpProbe::default()
+        }),
         Switch::Off | Switch::Absent => None,
     };
     if let Some((http, jitsi)) = http.as_mut().zip(jitsi) {
         http.host.get_or_insert_with(|| jitsi.domain.clone());
     }
-    let tcp = tcp.or_else(|| needs_tcp.then(ProbeTiming::default));
+    let tcp = tcp.or_else(|| needs_tcp.then(TcpProbe::default));
 
     let has_agents = shards.has_agents();
     let agent = match s.switch("agent") {
@@ -52,7 +52,7 @@ pub(super) fn read(mut s: Section<'_>, shards: &Shards, jitsi: Option<&Jitsi>) -
     };
 
     let grace = s.duration("grace", defaults::PROBE_GRACE, Duration::ZERO, MAX_GRACE);
-    (Probes { tcp, http, agent, grace }, ports)
+    Probes { tcp, http, agent, grace }
 }
 
 fn bosh_path(jitsi: Option<&Jitsi>) -> String {
@@ -79,7 +79,8 @@ fn timing(s: &mut Section<'_>) -> ProbeTiming {
     timing
 }
 
-fn http(mut s: Section<'_>, has_port: bool, jitsi: Option<&Jitsi>) -> HttpProbe {
+fn http(mut s: Section<'_>, jitsi: Option<&Jitsi>) -> HttpProbe {
+    let port = port(&mut s);
     let timing = timing(&mut s);
     let expect = s.list("expect", MAX_RANGES, Field::statuses);
     if expect.as_ref().is_some_and(Vec::is_empty) && s.all_valid(&["expect"]) {
@@ -89,11 +90,12 @@ fn http(mut s: Section<'_>, has_port: bool, jitsi: Option<&Jitsi>) -> HttpProbe 
     let expect = expect.map_or(vec![defaults::PROBE_EXPECT], |all| all.into_iter().map(|(_, range)| range).collect());
 
     // Prosody responds on the shard's own port, and with 200.
-    let can_check_prosody = !has_port && expect.iter().any(|(first, last)| (*first..=*last).contains(&200));
+    let can_check_prosody = port.is_none() && expect.iter().any(|(first, last)| (*first..=*last).contains(&200));
     let checks_prosody = can_check_prosody && s.field("path").is_none();
 
     HttpProbe {
         timing,
+        port,
         path: s.read("path", if checks_prosody { bosh_path(jitsi) } else { "/".into() }, path),
         host: s.optional("host", host),
         expect,

@@ -9,13 +9,13 @@ const MAX_DOMAINS: usize = 16;
 /// The value of `muc_domains` that makes the proxy read the domains from the shards.
 const AUTOMATIC: &str = "auto";
 
-/// Reads the field from the `tunnels` section. Also returns whether the domains come from the shards' `config.js`.
-pub(super) fn read(tunnels: &mut Section<'_>, has_jitsi: bool) -> (Rejoin, bool) {
+/// Reads the field from the `tunnels` section.
+pub(super) fn read(tunnels: &mut Section<'_>, has_jitsi: bool) -> Rejoin {
     let is_switch = tunnels.field("rejoin").is_some_and(|field| field.text().is_ok());
     let mut s = match tunnels.switch("rejoin") {
         Switch::On(section) => section,
-        Switch::Absent => return (Rejoin::default(), has_jitsi),
-        Switch::Off => return (Rejoin::default(), false),
+        Switch::Absent => return Rejoin { is_automatic: has_jitsi, ..Rejoin::default() },
+        Switch::Off => return Rejoin::default(),
     };
 
     let mut muc_domains = s.values("muc_domains", MAX_DOMAINS, domain);
@@ -35,7 +35,7 @@ pub(super) fn read(tunnels: &mut Section<'_>, has_jitsi: bool) -> (Rejoin, bool)
     if mobile_apps && muc_domains.is_empty() && !is_automatic {
         s.warn("mobile_apps", "has no effect without muc_domains");
     }
-    (Rejoin { muc_domains, mobile_apps }, is_automatic)
+    Rejoin { muc_domains, is_automatic, mobile_apps }
 }
 
 fn domain(field: &Field<'_>) -> Result<String, String> {
@@ -47,15 +47,15 @@ fn domain(field: &Field<'_>) -> Result<String, String> {
 mod tests {
     use std::path::Path;
 
-    use crate::Checked;
+    use crate::Config;
 
     /// Returns the listed domains and whether the rejoin is automatic, or the field of the first error.
     fn read(rejoin: &str, jitsi: &str) -> Result<(String, bool), String> {
         let shards = "shards: {static: [{name: a, address: '192.0.2.1:80'}]}";
         let source = format!("{shards}\njitsi: {jitsi}\ntunnels:\n  rejoin: {rejoin}");
-        let checked = Checked::parse(&source, Path::new("")).map_err(|errors| errors.findings[0].field.clone())?;
+        let checked = Config::parse(&source, Path::new("")).map_err(|errors| errors.findings[0].field.clone())?;
 
-        Ok((checked.loaded.config.tunnels.rejoin.muc_domains.join(" "), checked.extensions.is_rejoin_automatic))
+        Ok((checked.config.tunnels.rejoin.muc_domains.join(" "), checked.config.tunnels.rejoin.is_automatic))
     }
 
     #[test]

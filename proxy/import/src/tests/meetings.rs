@@ -19,10 +19,10 @@ fn known_domain_turns_on_the_meeting_check_and_the_rejoin() {
         (&by_host, &[], "rule.example"),
     ] {
         let (yaml, report) = run(text, arguments).unwrap();
-        let extensions = checked(&yaml).extensions;
+        let config = checked(&yaml).config;
 
-        assert_eq!(extensions.jitsi.unwrap().domain, domain);
-        assert!(extensions.is_rejoin_automatic, "{yaml}");
+        assert_eq!(config.jitsi.unwrap().domain, domain);
+        assert!(config.tunnels.rejoin.is_automatic, "{yaml}");
         assert!(report.contains(&format!("are on, for {domain}.")), "{report}");
         assert!(report.contains("sudo roompin-shard setup --name NAME --proxy ADDRESS --key-file FILE"), "{report}");
     }
@@ -41,9 +41,9 @@ fn uncertain_domain_is_not_guessed_and_the_report_says_what_is_off() {
         by_hosts("hdr(host) a.example").replace(":80\n#frontend", ":8443"),
     ] {
         let (yaml, report) = run(&text, &[]).unwrap();
-        let extensions = checked(&yaml).extensions;
+        let config = checked(&yaml).config;
 
-        assert!(extensions.jitsi.is_none() && !extensions.is_rejoin_automatic, "{text}\n{yaml}");
+        assert!(config.jitsi.is_none() && !config.tunnels.rejoin.is_automatic, "{text}\n{yaml}");
         assert!(report.contains("silent rejoin are OFF") && report.contains("--domain HOST"), "{report}");
         assert!(report.ends_with("a decision\n"), "{report}");
     }

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use proxy_config::{Config, Extensions};
+use proxy_config::Config;
 
 use super::{Application, observation::Observation};
 
@@ -20,11 +20,11 @@ pub struct RejoinPolicy {
 }
 
 impl RejoinPolicy {
-    pub fn new(config: &Config, extensions: &Extensions) -> Self {
+    pub fn new(config: &Config) -> Self {
         let rejoin = &config.tunnels.rejoin;
         let listed = Self::listing(rejoin.muc_domains.iter().cloned(), rejoin.mobile_apps);
 
-        Self { is_automatic: extensions.is_rejoin_automatic, ..listed }
+        Self { is_automatic: rejoin.is_automatic, ..listed }
     }
 
     /// Returns the policy for a list of domains, with which the operator vouches for the web application.

@@ -26,7 +26,7 @@ pub(crate) use error::ProbeError;
 use pace::{FAST_INTERVAL_FRACTION, Pace};
 pub use passive_check::FailureReports;
 use proxy_base::liveness::TASKS;
-use proxy_config::{ProbePorts, Probes};
+use proxy_config::Probes;
 use router_core::{
     registry::{ProbeFailure, ProbeKind, ShardInput, Sign},
     shard::{ShardId, ShardName},
@@ -87,15 +87,13 @@ impl Prober {
     #[must_use = "dropping the handle stops the health checks"]
     pub fn spawn(
         config: &Probes,
-        ports: ProbePorts,
         shards: watch::Receiver<Arc<ShardSet>>,
         inputs: mpsc::Sender<ShardInput>,
         events: ProbeEvents,
         (failure_reports, activity): (FailureReports, Activity),
         connector: Connector,
     ) -> ProberHandle {
-        let context =
-            Context { ports, shards, inputs, events, failure_reports, activity, connector, epoch: Instant::now() };
+        let context = Context { shards, inputs, events, failure_reports, activity, connector, epoch: Instant::now() };
         let task = start(config.clone(), context.clone(), true);
         ProberHandle { config: config.clone(), context, task }
     }
@@ -113,15 +111,10 @@ impl ProberHandle {
     ///
     /// The rise and fall counters are in the registry and are not reset.
     pub fn replace(&mut self, config: &Probes) {
-        self.replace_with_ports(config, self.context.ports);
-    }
-
-    pub fn replace_with_ports(&mut self, config: &Probes, ports: ProbePorts) {
-        if self.config == *config && self.context.ports == ports {
+        if self.config == *config {
             return;
         }
 
-        self.context.ports = ports;
         self.task.abort();
         self.config = config.clone();
         self.task = start(config.clone(), self.context.clone(), false);
@@ -143,7 +136,6 @@ impl fmt::Debug for ProberHandle {
 /// Handles shared by all health check tasks.
 #[derive(Clone)]
 struct Context {
-    ports: ProbePorts,
     shards: watch::Receiver<Arc<ShardSet>>,
     inputs: mpsc::Sender<ShardInput>,
     events: ProbeEvents,
@@ -172,7 +164,7 @@ async fn supervise(config: Probes, mut context: Context, mut new: bool) {
 
     // The primary check notifies other replicas of failures and triggers the diagnosis. The HTTP check is preferred,
     // because the web server accepts TCP connections even if Prosody is down.
-    let uses_web_port = |check: &Check| !matches!(check, Check::Agent(_)) && check.port(context.ports, None).is_none();
+    let uses_web_port = |check: &Check| !matches!(check, Check::Agent(_)) && check.port(None).is_none();
     let primary = checks.iter().rposition(uses_web_port);
 
     let mut tasks = JoinSet::new();
@@ -256,7 +248,7 @@ async fn check_periodically(
             }
 
             let transport = context.connector.transport();
-            let port = check.port(context.ports, agent_port);
+            let port = check.port(agent_port);
             let responses = context.activity.responses(id);
             let outcome = runner.run(&context.connector, &addresses, port).await;
             let has_responded = context.activity.responses(id) != responses;
@@ -352,7 +344,7 @@ fn align(time: Instant, step: Duration, epoch: Instant) -> Instant {
 /// shard closes its tunnels and sends nothing. `has_responded` is whether Prosody sent anything during the check.
 fn classify(error: &ProbeError, check: &Check, context: &Context, shard: ShardId, has_responded: bool) -> Sign {
     let is_congested = error.sign() == Sign::Silent && has_responded;
-    let is_at_limit = error.is_rejection() && check.reaches_web_server(context.ports);
+    let is_at_limit = error.is_rejection() && check.reaches_web_server();
 
     if is_congested || is_at_limit && context.activity.has_calls(shard) { Sign::Slow } else { error.sign() }
 }

@@ -9,7 +9,7 @@ use std::{
 
 use common::net::is_private;
 use futures_util::future::join_all;
-use proxy_config::{Checked, Jitsi, shard_tls::ClientTls};
+use proxy_config::{Config, Jitsi, shard_tls::ClientTls};
 use proxy_meetings::meeting_check::{Access, Survey, SurveyError};
 use proxy_routing::shards::connect::Connector;
 
@@ -53,11 +53,11 @@ pub(super) struct Inquiry {
 }
 
 pub(super) async fn ask(options: &Init) -> Result<Site, InitError> {
-    let checked = Checked::parse(&template::for_inquiry(options), Path::new(""))?;
-    let jitsi = checked.extensions.jitsi.unwrap_or_default();
+    let checked = Config::parse(&template::for_inquiry(options), Path::new(""))?;
+    let jitsi = checked.config.jitsi.unwrap_or_default();
 
     let (secure, plain) = (Connector::default(), Connector::default());
-    secure.set(ClientTls::from_shards(&checked.loaded.config.shards).map_err(InitError::Usage)?);
+    secure.set(ClientTls::from_shards(&checked.config.shards).map_err(InitError::Usage)?);
     let connectors = if options.shard_ca.is_some() { vec![secure] } else { vec![secure, plain] };
 
     let shards = if options.shares_machine() { vec![local::shard()] } else { options.shards.clone() };

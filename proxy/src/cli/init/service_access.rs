@@ -5,7 +5,7 @@ use std::{
     process::{Command, Stdio},
 };
 
-use proxy_config::Checked;
+use proxy_config::Loaded;
 
 use proxy_config::new_site::SERVICE_ACCOUNT;
 
@@ -14,9 +14,9 @@ use super::{Init, InitError};
 /// The directories that the unit's `ProtectHome` and `PrivateTmp` hide.
 const HIDDEN_DIRECTORIES: [&str; 5] = ["/home", "/root", "/run/user", "/tmp", "/var/tmp"];
 
-pub(super) fn check(checked: &Checked, options: &Init) -> Result<(), InitError> {
+pub(super) fn check(checked: &Loaded, options: &Init) -> Result<(), InitError> {
     // The key may have been found beside the certificate, without an option.
-    let certificates = checked.loaded.config.tls.iter().flat_map(|tls| &tls.certificates);
+    let certificates = checked.config.tls.iter().flat_map(|tls| &tls.certificates);
     let certificate_files = certificates.flat_map(|files| [files.chain.as_path(), files.key.as_path()]);
     let other_files = [&options.shard_ca, &options.credentials_file].into_iter().flatten().map(Path::new);
 

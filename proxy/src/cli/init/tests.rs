@@ -158,11 +158,11 @@ fn every_combination_of_options_is_valid_and_turns_everything_on() {
             files.add_keys(&template::keys(&plan)).unwrap();
             files.finish(&template::render(&plan)).unwrap();
 
-            let Checked { loaded, extensions, .. } = Checked::load(&path).unwrap_or_else(|errors| panic!("{errors}"));
+            let loaded = Config::load(&path).unwrap_or_else(|errors| panic!("{errors}"));
             assert_eq!(loaded.warnings, [], "{site}{front}{replicas}");
-            assert!(extensions.is_rejoin_automatic && extensions.shard_module.is_some());
-            assert!(extensions.fail_over_to_drained && loaded.config.rooms.key_file.is_some());
-            assert!(loaded.config.snapshot.is_some() && extensions.jitsi.unwrap().login == Some(Login::Password));
+            assert!(loaded.config.tunnels.rejoin.is_automatic && loaded.config.shard_module.is_some());
+            assert!(loaded.config.rooms.fail_over_to_drained && loaded.config.rooms.key_file.is_some());
+            assert!(loaded.config.snapshot.is_some() && loaded.config.jitsi.unwrap().login == Some(Login::Password));
             assert_eq!(loaded.config.cluster.is_some(), !replicas.is_empty());
             assert!(loaded.config.tls.and_then(|tls| tls.acme).is_none_or(|acme| acme.state.is_some()));
         }

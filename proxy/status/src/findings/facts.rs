@@ -12,7 +12,7 @@ use proxy_base::{
     metrics::{CheckFailure, FrontRefusal, RelayStatus},
     prediction::Prediction,
 };
-use proxy_config::{Config, Extensions, Jitsi, Route, RouteAction};
+use proxy_config::{Config, Jitsi, Route, RouteAction};
 use proxy_meetings::{
     meeting_check::{Assessment, Audit, Obstacle, RejoinPolicy},
     shard_module::{Attendance, Health, ShardReport, Status},
@@ -62,10 +62,10 @@ pub(crate) struct Settings {
 }
 
 impl Settings {
-    pub(crate) fn new(config: &Config, extensions: &Extensions) -> Self {
+    pub(crate) fn new(config: &Config) -> Self {
         let rooms = &config.rooms;
-        let jitsi = extensions.jitsi.as_ref();
-        let rejoin = RejoinPolicy::new(config, extensions);
+        let jitsi = config.jitsi.as_ref();
+        let rejoin = RejoinPolicy::new(config);
         let muc_domains = if rejoin.is_automatic { "auto".into() } else { format!("{:?}", rejoin.muc_domains) };
         let has_local_shard =
             config.shards.fixed.iter().flat_map(|it| it.addresses.iter()).any(|it| it.ip().is_loopback());
@@ -80,7 +80,7 @@ impl Settings {
             ("jitsi.domain", jitsi.map(|jitsi| jitsi.domain.clone())),
             ("jitsi.login", jitsi.and_then(|jitsi| jitsi.login).map(|login| login.as_str().into())),
             ("jitsi.guests", jitsi.and_then(|jitsi| jitsi.guests).map(|guests| guests.to_string())),
-            ("shard_module", extensions.shard_module.as_ref().map(|_| "set".into())),
+            ("shard_module", config.shard_module.as_ref().map(|_| "set".into())),
         ];
         let describe = |value: Option<String>| format!("{:.1000}", value.as_deref().unwrap_or("not set"));
 
@@ -94,7 +94,7 @@ impl Settings {
             shared: shared.map(|(name, value)| (name.into(), describe(value))).into(),
             rejoin,
             closing_route: closing_route(&config.routes),
-            has_module: extensions.shard_module.is_some(),
+            has_module: config.shard_module.is_some(),
         }
     }
 

@@ -7,7 +7,7 @@ use controller_objects::{
     build::{self, JitsiInput, JitsiSecrets, Kinds, Object},
     validate::{self, Defaults},
 };
-use proxy_config::{Checked, secret};
+use proxy_config::{Config, secret};
 use serde_json::{Value, json};
 use testkit::{ControlPlane, cluster_command, repository};
 
@@ -124,8 +124,8 @@ fn mount_volumes(objects: &[Value], directory: &Path) {
 
 /// Returns the protections that the site lacks. Its keys must differ from each other and from those in `known_keys`.
 fn missing_protections(directory: &Path, known_keys: &mut BTreeSet<Vec<u8>>) -> Vec<&'static str> {
-    let checked = Checked::load(&directory.join(CONFIG)).unwrap_or_else(|errors| panic!("{errors}"));
-    let (config, extensions) = (checked.loaded.config, checked.extensions);
+    let checked = Config::load(&directory.join(CONFIG)).unwrap_or_else(|errors| panic!("{errors}"));
+    let (config) = (checked.config, checked.config);
 
     let mut is_secret = |file: Option<&Path>| {
         file.map(|file| secret::read(file).unwrap()).is_some_and(|key| key.len() >= 32 && known_keys.insert(key))
@@ -138,10 +138,10 @@ fn missing_protections(directory: &Path, known_keys: &mut BTreeSet<Vec<u8>>) -> 
         ("mesh key", is_secret(cluster.map(|cluster| cluster.key_file.as_path()))),
         ("closed admin API", is_admin_local || is_secret(config.admin.token_file.as_deref())),
         ("snapshot", config.snapshot.is_some()),
-        ("last resort", extensions.fail_over_to_drained),
+        ("last resort", config.rooms.fail_over_to_drained),
         ("health check of Prosody", config.probes.http.is_some_and(|http| http.path == "/http-bind")),
-        ("meeting check", extensions.jitsi.is_some()),
-        ("rejoin", extensions.is_rejoin_automatic),
+        ("meeting check", config.jitsi.is_some()),
+        ("rejoin", config.tunnels.rejoin.is_automatic),
         ("no access by a claimed address", config.front.has_default_trust || config.front.trusted_proxies.is_empty()),
     ];
     protections.into_iter().filter(|(_, is_on)| !is_on).map(|(name, _)| name).collect()

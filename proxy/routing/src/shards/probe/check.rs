@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use proxy_config::{HttpProbe, ProbePorts, ProbeTiming, defaults::BOSH_PATH};
+use proxy_config::{HttpProbe, ProbeTiming, TcpProbe, defaults::BOSH_PATH};
 use router_core::{
     agent_check::AgentReply,
     registry::{ProbeKind, Sign},
@@ -13,7 +13,7 @@ use super::ProbeError;
 /// The kind and configuration of a health check.
 #[derive(Clone)]
 pub(super) enum Check {
-    Tcp(ProbeTiming),
+    Tcp(TcpProbe),
     Http(Arc<HttpProbe>),
     Agent(ProbeTiming),
 }
@@ -21,7 +21,7 @@ pub(super) enum Check {
 impl Check {
     pub(super) fn timing(&self) -> &ProbeTiming {
         match self {
-            Self::Tcp(timing) | Self::Agent(timing) => timing,
+            Self::Tcp(TcpProbe { timing, .. }) | Self::Agent(timing) => timing,
             Self::Http(probe) => &probe.timing,
         }
     }
@@ -33,19 +33,19 @@ impl Check {
 
     /// Returns whether an error of this check comes from the web server. On another path or port, it may be the verdict
     /// of a program such as signal-sidecar.
-    pub(super) fn reaches_web_server(&self, ports: ProbePorts) -> bool {
+    pub(super) fn reaches_web_server(&self) -> bool {
         match self {
-            Self::Tcp(_) => ports.tcp.is_none(),
-            Self::Http(probe) => ports.http.is_none() && (probe.path.ends_with('/') || probe.path.ends_with(BOSH_PATH)),
+            Self::Tcp(probe) => probe.port.is_none(),
+            Self::Http(probe) => probe.port.is_none() && (probe.path.ends_with('/') || probe.path.ends_with(BOSH_PATH)),
             Self::Agent(_) => false,
         }
     }
 
     /// Returns the separate port that this check uses, or `None` if it uses the port of the shard's address.
-    pub(super) fn port(&self, ports: ProbePorts, agent_port: Option<u16>) -> Option<u16> {
+    pub(super) fn port(&self, agent_port: Option<u16>) -> Option<u16> {
         match self {
-            Self::Tcp(_) => ports.tcp,
-            Self::Http(_) => ports.http,
+            Self::Tcp(probe) => probe.port,
+            Self::Http(probe) => probe.port,
             Self::Agent(_) => agent_port,
         }
     }

@@ -203,7 +203,6 @@ impl Fixture {
         let failure_reports = FailureReports::default();
         let probes = Prober::spawn(
             config,
-            ProbePorts::default(),
             follow,
             sender,
             events,
