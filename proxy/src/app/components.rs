@@ -98,9 +98,9 @@ pub(super) fn watch_shards(
 
     let events = updates::awaiting_discovery(events, updates);
     updates.publish(&base.router.set_last_resort(config.rooms.fail_over_to_drained));
-    let annotate = updates::apply_annotations(updates, base.clock);
+    let events = updates::applying_annotations(events, updates, base.clock);
     base.router.set_lookups(discovery::lookups(&config.shards));
-    let discovery = Discovery::spawn_with(&config.shards, inputs.clone(), events, annotate);
+    let discovery = Discovery::spawn(&config.shards, inputs.clone(), events);
     let health_events = updates::probe_events(&base.router, &base.metrics);
 
     let connector = Connector::default();

@@ -61,22 +61,21 @@ pub enum DiscoveryEvent {
     },
     /// The source watches the shards of a Jitsi resource, and its controller offers none.
     NoneOffered,
+    /// The source has read the controller's annotations. This precedes the list of shards to which they apply.
+    Annotated(Annotations),
 }
 
 /// Callback for every [`DiscoveryEvent`]. It runs on the source's task and must not block.
 pub type DiscoveryEvents = Arc<dyn Fn(DiscoveryEvent) + Send + Sync>;
 
-/// The controller's annotations on the shards of a discovery source.
-#[derive(Debug, Default)]
+/// The controller's annotations on the shards of a discovery source, including those that have no address yet.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Annotations {
     pub(crate) source: Arc<str>,
     pub(crate) created: Vec<(ShardName, Timestamp)>,
     /// The shards that are out of service, and that the controller does not offer as a last resort.
     pub(crate) barred: BTreeSet<ShardName>,
 }
-
-/// Callback for a source's annotations. It runs before the shards are listed.
-pub(crate) type Annotate = Arc<dyn Fn(Annotations) + Send + Sync>;
 
 /// Entry point for starting discovery.
 #[derive(Debug)]
@@ -88,18 +87,8 @@ impl Discovery {
     /// Must be called within a tokio runtime. The tasks stop when the handle is dropped.
     #[must_use = "dropping the handle stops discovery"]
     pub fn spawn(config: &Shards, inputs: mpsc::Sender<ShardInput>, events: DiscoveryEvents) -> DiscoveryHandle {
-        Self::spawn_with(config, inputs, events, Arc::new(drop))
-    }
-
-    /// Like [`Self::spawn`], but also reports the shards' annotations.
-    pub fn spawn_with(
-        config: &Shards,
-        inputs: mpsc::Sender<ShardInput>,
-        events: DiscoveryEvents,
-        annotate: Annotate,
-    ) -> DiscoveryHandle {
         let unsettled = watch::Sender::new(0);
-        let mut handle = DiscoveryHandle { inputs, events, annotate, running: BTreeMap::new(), unsettled };
+        let mut handle = DiscoveryHandle { inputs, events, running: BTreeMap::new(), unsettled };
         for (name, source) in sources(config) {
             handle.start(name, source, dns::KnownAddresses::default());
         }
@@ -111,7 +100,6 @@ impl Discovery {
 pub struct DiscoveryHandle {
     inputs: mpsc::Sender<ShardInput>,
     events: DiscoveryEvents,
-    annotate: Annotate,
     running: BTreeMap<Arc<str>, RunningSource>,
     /// Number of sources that have not yet responded or failed.
     unsettled: watch::Sender<usize>,
@@ -208,7 +196,6 @@ impl DiscoveryHandle {
             source: name.clone(),
             inputs: self.inputs.clone(),
             events: self.events.clone(),
-            annotate: self.annotate.clone(),
             first: first.clone(),
         };
 
@@ -264,7 +251,6 @@ struct Reporter {
     source: Arc<str>,
     inputs: mpsc::Sender<ShardInput>,
     events: DiscoveryEvents,
-    annotate: Annotate,
     first: Arc<FirstReport>,
 }
 

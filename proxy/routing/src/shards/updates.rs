@@ -25,7 +25,7 @@ use tokio::{
 use crate::{
     shards::{
         activity::SlowShards,
-        discovery::{Annotate, DiscoveryError, DiscoveryEvent, DiscoveryEvents},
+        discovery::{DiscoveryError, DiscoveryEvent, DiscoveryEvents},
         probe::ProbeEvents,
     },
     tunnel_registry::{HealthChange, Tunnels},
@@ -323,19 +323,23 @@ pub fn awaiting_discovery(events: DiscoveryEvents, updates: &ShardUpdates) -> Di
                     failing.lock().insert(Arc::clone(source));
                 }
             }
-            DiscoveryEvent::NoneOffered => {}
+            DiscoveryEvent::NoneOffered | DiscoveryEvent::Annotated(_) => {}
         }
         events(event);
     })
 }
 
-pub fn apply_annotations(updates: &ShardUpdates, clock: Clock) -> Annotate {
+/// Wraps `events` so that the controller's annotations take effect before their shards are listed.
+pub fn applying_annotations(events: DiscoveryEvents, updates: &ShardUpdates, clock: Clock) -> DiscoveryEvents {
     let forget_earlier_shards = forget_earlier_shards(updates, clock);
     let updates = updates.clone();
 
-    Arc::new(move |annotations| {
-        updates.publish(&updates.router.bar_from_last_resort(&annotations.source, annotations.barred));
-        forget_earlier_shards(annotations.created);
+    Arc::new(move |event| match event {
+        DiscoveryEvent::Annotated(annotations) => {
+            updates.publish(&updates.router.bar_from_last_resort(&annotations.source, annotations.barred));
+            forget_earlier_shards(annotations.created);
+        }
+        event => events(event),
     })
 }
 

@@ -173,7 +173,8 @@ impl Watcher {
     /// Publishes the current shards if they have changed. Returns `false` if the receiver has been dropped.
     async fn publish(&mut self, services: &[Arc<Service>], slices: &[Arc<EndpointSlice>]) -> bool {
         let View { shards, problems } = view::shards(services, slices, &self.source, &self.published);
-        (self.reporter.annotate)(view::annotations(services, &self.source, &self.reporter.source));
+        let annotations = view::annotations(services, &self.source, &self.reporter.source);
+        (self.reporter.events)(DiscoveryEvent::Annotated(annotations));
 
         // With any other selector, an empty list is more likely a mistake than a site that is scaled to zero.
         let has_controller = self.source.selector.split(',').any(|term| term.trim().starts_with(JITSI_TERM));

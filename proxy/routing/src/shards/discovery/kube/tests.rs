@@ -80,7 +80,6 @@ impl Fixture {
             source: "kubernetes".into(),
             inputs: sender,
             events: Arc::new(move |event| sink.lock().unwrap().push(event)),
-            annotate: Arc::new(drop),
             first: Arc::new(FirstReport { done: AtomicBool::new(false), unsettled: watch::Sender::new(1) }),
         };
         let client = cluster.client_as("proxy").await;
@@ -146,7 +145,7 @@ impl Fixture {
         let reports = self.reports.lock().unwrap();
         let kind = |report: &DiscoveryEvent| match report {
             DiscoveryEvent::Failed { error, .. } => Some(error.kind()),
-            DiscoveryEvent::Answered { .. } | DiscoveryEvent::NoneOffered => None,
+            _ => None,
         };
         reports.iter().filter_map(kind).collect()
     }
