@@ -135,6 +135,10 @@ pub struct JitsiStatus {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub selector: Option<String>,
 
+    /// Tags of the web images that the shards run, separated by commas.
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    pub version: String,
+
     /// Desired and ready replica counts for the proxies.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub proxies: Option<Counts>,

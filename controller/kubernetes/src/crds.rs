@@ -11,21 +11,7 @@ use serde_json::json;
 
 /// Returns the `Jitsi` and `JitsiShard` definitions, in the order in which they are printed.
 pub fn definitions() -> [CustomResourceDefinition; 2] {
-    [with_version(Jitsi::crd()), JitsiShard::crd()].map(with_default_status).map(without_repetitions)
-}
-
-/// Adds `status.version`, which the released type of the status cannot gain.
-fn with_version(mut crd: CustomResourceDefinition) -> CustomResourceDefinition {
-    let description = "Tags of the web images that the shards run, separated by commas.";
-    let version =
-        JSONSchemaProps { type_: Some("string".into()), description: Some(description.into()), ..Default::default() };
-
-    let schemas =
-        crd.spec.versions.iter_mut().filter_map(|version| version.schema.as_mut()?.open_api_v3_schema.as_mut());
-    for fields in schemas.filter_map(|schema| schema.properties.as_mut()?.get_mut("status")?.properties.as_mut()) {
-        fields.insert("version".to_owned(), version.clone());
-    }
-    crd
+    [Jitsi::crd(), JitsiShard::crd()].map(with_default_status).map(without_repetitions)
 }
 
 /// Shrinks a definition by replacing each field description that also occurs under `spec.jvb` with "As in spec.jvb.".

@@ -43,44 +43,14 @@ use self::select::Selection;
 pub use self::{
     action::{Action, Plan},
     input::{Shard, Wanted},
-    observed::{Health, NODE_INTERRUPTED, NODE_UNREACHABLE, Observed},
+    observed::{Health, NODE_INTERRUPTED, NODE_UNREACHABLE},
     successor::NewShard,
 };
 
-/// Like [`plan_beside`], assuming that no other owner has a shard whose name this Jitsi would use.
+/// Plans the shards. New shards get the lowest ordinals that are neither in use nor `reserved`. `proxy_wait` is the time
+/// for which a proxy has not fitted into the cluster.
 #[must_use]
-pub fn plan(wanted: Wanted, shards: &[Shard]) -> Plan {
-    plan_beside(wanted, shards, &BTreeSet::new())
-}
-
-/// Like [`plan_observed`], but derives each shard's health from its phase. No shard then counts as lost.
-#[must_use]
-pub fn plan_beside(wanted: Wanted, shards: &[Shard], foreign_ordinals: &BTreeSet<u32>) -> Plan {
-    let shards: Vec<_> = shards.iter().cloned().map(Observed::from).collect();
-    plan_observed(wanted, &shards, foreign_ordinals)
-}
-
-/// Like [`plan_shards`], for a caller that creates all shards alike.
-#[must_use]
-pub fn plan_observed(wanted: Wanted, shards: &[Observed], reserved: &BTreeSet<u32>) -> Plan {
-    plan_shards(wanted, shards, reserved).0
-}
-
-/// Like [`plan_with_proxy_wait`], assuming that all proxies fit into the cluster.
-#[must_use]
-pub fn plan_shards(wanted: Wanted, shards: &[Observed], reserved: &BTreeSet<u32>) -> (Plan, BTreeMap<u32, NewShard>) {
-    plan_with_proxy_wait(wanted, shards, reserved, None)
-}
-
-/// Plans the shards, and describes each new one by its ordinal. New shards get the lowest ordinals that are neither in
-/// use nor `reserved`. `proxy_wait` is the time for which a proxy has not fitted into the cluster.
-#[must_use]
-pub fn plan_with_proxy_wait(
-    wanted: Wanted,
-    shards: &[Observed],
-    reserved: &BTreeSet<u32>,
-    proxy_wait: Option<Duration>,
-) -> (Plan, BTreeMap<u32, NewShard>) {
+pub fn plan(wanted: Wanted, shards: &[Shard], reserved: &BTreeSet<u32>, proxy_wait: Option<Duration>) -> Plan {
     let selection = Selection::new(wanted, shards, proxy_wait);
     let mut plan = Plan::default();
 
@@ -92,7 +62,7 @@ pub fn plan_with_proxy_wait(
         plan.add_event("ShardTakenBack", format!("Shard {} is needed again.", shard.name));
     }
 
-    let new_shards = create(&mut plan, wanted, shards, &selection, reserved);
+    plan.new_shards = create(&mut plan, wanted, shards, &selection, reserved);
     announce_replacement(&mut plan, wanted, shards, &selection);
     remove(&mut plan, wanted, &selection.surplus);
     login::restart(&mut plan, &selection);
@@ -101,13 +71,13 @@ pub fn plan_with_proxy_wait(
     delete(&mut plan, shards, &selection);
 
     plan.waiting_for = waiting::describe(wanted, shards, &selection);
-    (plan, new_shards)
+    plan
 }
 
 fn create(
     plan: &mut Plan,
     wanted: Wanted,
-    shards: &[Observed],
+    shards: &[Shard],
     selection: &Selection<'_>,
     reserved: &BTreeSet<u32>,
 ) -> BTreeMap<u32, NewShard> {
@@ -128,7 +98,7 @@ fn create(
     new_shards
 }
 
-fn announce_replacement(plan: &mut Plan, wanted: Wanted, shards: &[Observed], selection: &Selection<'_>) {
+fn announce_replacement(plan: &mut Plan, wanted: Wanted, shards: &[Shard], selection: &Selection<'_>) {
     let replaced: Vec<_> = shards.iter().filter(|shard| shard.active() && shard.needs_replacement(wanted)).collect();
     if selection.to_create == 0 || replaced.is_empty() {
         return;
@@ -148,7 +118,7 @@ fn announce_replacement(plan: &mut Plan, wanted: Wanted, shards: &[Observed], se
     plan.add_event("Replacing", format!("{cause}, so {} will be replaced{pace}.", waiting::names(replaced)));
 }
 
-fn remove(plan: &mut Plan, wanted: Wanted, surplus: &[&Observed]) {
+fn remove(plan: &mut Plan, wanted: Wanted, surplus: &[&Shard]) {
     for shard in surplus.iter().rev() {
         let name = &shard.name;
 
@@ -163,7 +133,7 @@ fn remove(plan: &mut Plan, wanted: Wanted, surplus: &[&Observed]) {
     }
 }
 
-fn delete(plan: &mut Plan, shards: &[Observed], selection: &Selection<'_>) {
+fn delete(plan: &mut Plan, shards: &[Shard], selection: &Selection<'_>) {
     for shard in shards.iter().filter(|shard| shard.drain && !shard.deleting && shard.phase == Some(Phase::Drained)) {
         let may_become_fallback = selection.needs_fallback && shard.health == Health::Failing;
 

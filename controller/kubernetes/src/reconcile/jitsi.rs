@@ -14,7 +14,6 @@ mod services;
 mod settings;
 mod shared_node;
 mod shared_objects;
-mod version;
 
 use std::{sync::Arc, time::Duration};
 
@@ -23,12 +22,12 @@ use controller_objects::build::JitsiObjects;
 use controller_plan::{
     Note,
     demand::Outcome,
-    shards::{Observed, Plan, Shard, Wanted},
+    shards::{Plan, Shard, Wanted},
 };
 use kube::{Resource, core::DeserializeGuard, runtime::controller::Action};
 use serde_json::json;
 
-use self::{act::Creations, reconciler::JitsiReconciler};
+use self::{act::Regions, reconciler::JitsiReconciler};
 use super::{
     Context, Error,
     in_force::{self, Access, InForce},
@@ -90,7 +89,7 @@ impl JitsiReconciler<'_> {
         &mut self,
         objects: &JitsiObjects,
         plan: &Plan,
-        creations: Creations,
+        regions: Regions,
         execute: bool,
         refusals: &mut Refusals,
     ) -> Result<(), apply::Error> {
@@ -101,7 +100,7 @@ impl JitsiReconciler<'_> {
                 self.defer_missing_services();
             }
             if execute {
-                refusals.keep(self.execute(plan, creations).await)?;
+                refusals.keep(self.execute(plan, regions).await)?;
             }
             refusals.keep(recordings::correct_buckets(self.context, &self.recorders, &self.model.sample).await)?;
         }
@@ -118,19 +117,17 @@ impl JitsiReconciler<'_> {
         }
         self.fit_outside_ports();
 
-        let without_health = |all: &[Observed]| all.iter().map(|one| one.shard.clone()).collect::<Vec<_>>();
         let mut observed = self.observe_shards();
-        let deferred = self.defer_new_services(&without_health(&observed));
+        let deferred = self.defer_new_services(&observed);
         if !deferred.is_empty() {
             observed = self.observe_shards();
         }
-        let view = without_health(&observed);
 
         if !self.model.paused {
             refusals.keep(self.mark_last_resorts(&observed).await)?;
         }
 
-        let scaled = self.autoscale(&view);
+        let scaled = self.autoscale(&observed);
         if let Some(scaled) = &scaled {
             self.model.shards = usize::try_from(scaled.desired).unwrap_or_default();
         }
@@ -140,17 +137,16 @@ impl JitsiReconciler<'_> {
         let wanted = Wanted { shards: self.model.shards, spares, at_once: !self.model.graceful_upgrade };
         let staying = observed.iter().filter(|one| !one.drains() && !one.standby && !one.needs_replacement(wanted));
         let regions = staying.map(|shard| shard.region.clone()).collect();
-        let (mut plan, new_shards) = self.plan(wanted, &observed).await?;
-        let creations = Creations { new_shards, regions };
+        let mut plan = self.plan(wanted, &observed).await?;
 
-        self.defer_shards_with_turn(&mut plan, &view);
+        self.defer_shards_with_turn(&mut plan, &observed);
         let mut objects = self.shared_objects();
         let pads = refusals.keep(self.keep_pads(&mut objects).await)?.flatten();
 
         // If the autoscaler has just changed the desired number of shards, the plan is not executed yet. The number
         // must first be stored in the status, or the next leader would revert the change. The status write triggers
         // another reconcile, which executes the plan.
-        let written = self.write_objects(&objects, &plan, creations, change.is_none(), &mut refusals).await;
+        let written = self.write_objects(&objects, &plan, regions, change.is_none(), &mut refusals).await;
         // A conflict is retried immediately. After any other error the status is still written, because it must reflect
         // the current state of the shards.
         let failure = match written {
@@ -171,7 +167,7 @@ impl JitsiReconciler<'_> {
 
         let mut status = self.status(&observed, &plan, refusals.first(), proxy.as_ref(), optional, &rollout);
         status.autoscaling = scaled.map(|scaled| scaled.status);
-        self.write_status(&status).await?;
+        status::write(context, jitsi, jitsi.status.as_ref(), &status).await?;
 
         let old_conditions = jitsi.status.as_ref().map_or(&[][..], |old| &old.conditions);
         let notes: Vec<_> = change
@@ -187,7 +183,7 @@ impl JitsiReconciler<'_> {
         if login::is_about_to_switch(&observed) {
             return Ok(Action::requeue(Duration::from_secs(1)));
         }
-        if observed.iter().any(Observed::has_timer) {
+        if observed.iter().any(Shard::has_timer) {
             return Ok(Action::requeue(TIMER_INTERVAL));
         }
         if status.autoscaling.is_some() || has_routers || self.proxies.is_some() {

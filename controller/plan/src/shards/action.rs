@@ -1,5 +1,8 @@
 //! The actions that the planner requests for a Jitsi's shards, and the plan that collects them.
 
+use std::collections::BTreeMap;
+
+use super::NewShard;
 use crate::Note;
 
 /// A write to one JitsiShard.
@@ -24,6 +27,8 @@ pub enum Action {
 pub struct Plan {
     /// Actions to execute, in order.
     pub actions: Vec<Action>,
+    /// The shard that each [`Action::Create`] creates, by its ordinal.
+    pub new_shards: BTreeMap<u32, NewShard>,
     /// Description of what must happen before the next action.
     pub waiting_for: Option<String>,
     /// Events, each with the number of actions that must succeed before it is published.

@@ -14,7 +14,7 @@ use self::{
     resource::Observer,
     world::{Disturbances, MAX_SHARDS, Step, World},
 };
-use super::plan_shards;
+use super::plan;
 
 /// The initial number of shards, the number of spares, and the disturbances with their maximum number.
 const SEARCHES: [(u8, Option<u8>, Disturbances, u8); 13] = [
@@ -51,12 +51,12 @@ impl Search {
         self.visited.insert(world, (origin, false));
         self.frontier.push(world);
 
-        let (plan, new_shards) = plan_shards(world.wanted(), &self.observer.observe(&world), &[].into());
-        let actions: Vec<_> = plan.actions.iter().map(|action| Step::of(action, &new_shards)).collect();
+        let plan = plan(world.wanted(), &self.observer.observe(&world), &[].into(), None);
+        let actions: Vec<_> = plan.actions.iter().map(|action| Step::of(action, &plan.new_shards)).collect();
         let steps = world.steps(&actions);
         self.require(
             world,
-            new_shards.keys().all(|ordinal| (*ordinal as usize) < MAX_SHARDS),
+            plan.new_shards.keys().all(|ordinal| (*ordinal as usize) < MAX_SHARDS),
             "the shards are bounded",
         );
 

@@ -1,6 +1,12 @@
 //! Input of the planner: the observed state of each shard and the desired state of the Jitsi.
 
-use controller_api::Phase;
+use std::{collections::BTreeMap, time::Duration};
+
+use controller_api::{GroupKind, Phase};
+use jiff::Timestamp;
+
+use super::Health;
+use crate::recording::Recording;
 
 /// Load on a shard.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
@@ -12,7 +18,7 @@ pub struct Load {
 }
 
 /// Observed state of a shard.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, Default)]
 pub struct Shard {
     /// Name of the JitsiShard.
     pub name: String,
@@ -47,6 +53,37 @@ pub struct Shard {
     pub differs: bool,
     /// Description of what the shard is waiting for, from its status.
     pub waiting_for: Option<String>,
+    /// The shard's ability to host meetings.
+    pub health: Health,
+    /// Whether the shard runs with outdated login settings, and so may admit participants whom the current spec
+    /// refuses. Once such a shard drains, it is never returned to service.
+    pub has_outdated_login: bool,
+    /// Whether the login settings themselves have changed, whereas `has_outdated_login` covers every change that might
+    /// affect them. Such a shard drains as soon as any shard with the new login serves.
+    pub has_changed_login: bool,
+    /// Whether the current spec has other images, requests or nodes for the essential pods, so that they may not start.
+    pub has_other_pods: bool,
+    /// Whether the shard is outdated, and a copy of its spec would also differ from the Jitsi's current template.
+    pub can_be_copied: bool,
+    /// Whether the proxies refuse to send rooms to the shard, although its components are ready.
+    pub is_refused: bool,
+    /// Whether the shard was created as a copy of an outdated one.
+    pub(crate) is_copy: bool,
+    /// Whether the shard's pods are unlikely to start unless an operator intervenes.
+    pub(crate) is_stalled: bool,
+    /// The time for which the shard's essential pods have not fitted into the cluster.
+    pub(crate) lacks_capacity_for: Option<Duration>,
+    /// The time for which the shard's bridges have been overloaded while further ones have not fitted.
+    pub(crate) overloaded_for: Option<Duration>,
+    pub(crate) recording: Recording,
+    /// The size with which each scaling group of a replacement starts.
+    pub(crate) sizes: BTreeMap<GroupKind, i32>,
+    /// The signalling revision that the shard runs.
+    pub(crate) revision: Option<String>,
+    pub(crate) created: Option<Timestamp>,
+    /// Whether the shard is unused and has been failing for `ABANDON_TIMEOUT`. It is then removed without waiting for
+    /// its replacement, because it may hold resources that the replacement needs.
+    pub(crate) is_abandoned: bool,
 }
 
 impl Shard {

@@ -1,6 +1,6 @@
 //! Turns a JitsiShard into the planner's input.
 
-use std::{collections::BTreeMap, ops::Deref, time::Duration};
+use std::time::Duration;
 
 use controller_api::{
     COPY_OF, DRAIN_FINALIZER, GroupKind, GroupStatus, JitsiShard, Phase, SIGNALLING_REVISION, condition_types as types,
@@ -27,7 +27,7 @@ const ABANDON_TIMEOUT: Duration = Duration::from_secs(600);
 const MIN_READY_TIME: Duration = Duration::from_secs(5);
 
 /// The ability of a shard to host meetings, from best to worst.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Health {
     /// The shard's current status confirms that it takes new rooms.
     Serving,
@@ -38,6 +38,7 @@ pub enum Health {
     /// A component has failed or the proxies refuse the shard, and it may recover soon.
     Failing,
     /// The shard has never been in service.
+    #[default]
     Starting,
     /// The shard is not expected to recover: it has been failing for too long, or its node is unreachable.
     Lost,
@@ -77,60 +78,30 @@ impl Health {
     }
 }
 
-/// A shard together with its health.
-#[derive(Clone, Debug)]
-pub struct Observed {
-    /// The shard's spec and status.
-    pub shard: Shard,
-    /// The shard's ability to host meetings.
-    pub health: Health,
-    /// Whether the shard runs with outdated login settings, and so may admit participants whom the current spec
-    /// refuses. Once such a shard drains, it is never returned to service.
-    pub has_outdated_login: bool,
-    /// Whether the login settings themselves have changed, whereas `has_outdated_login` covers every change that might
-    /// affect them. Such a shard drains as soon as any shard with the new login serves.
-    pub has_changed_login: bool,
-    /// Whether the current spec has other images, requests or nodes for the essential pods, so that they may not start.
-    pub has_other_pods: bool,
-    /// Whether the shard is outdated, and a copy of its spec would also differ from the Jitsi's current template.
-    pub can_be_copied: bool,
-    /// Whether the proxies refuse to send rooms to the shard, although its components are ready.
-    pub is_refused: bool,
-    /// Whether the shard was created as a copy of an outdated one.
-    pub(super) is_copy: bool,
-    /// Whether the shard's pods are unlikely to start unless an operator intervenes.
-    pub(super) is_stalled: bool,
-    /// The time for which the shard's essential pods have not fitted into the cluster.
-    pub(super) lacks_capacity_for: Option<Duration>,
-    /// The time for which the shard's bridges have been overloaded while further ones have not fitted.
-    pub(super) overloaded_for: Option<Duration>,
-    pub(super) recording: Recording,
-    /// The size with which each scaling group of a replacement starts.
-    pub(super) sizes: BTreeMap<GroupKind, i32>,
-    /// The signalling revision that the shard runs.
-    pub(super) revision: Option<String>,
-    pub(super) created: Option<Timestamp>,
-    /// Whether the shard is unused and has been failing for `ABANDON_TIMEOUT`. It is then removed without waiting for
-    /// its replacement, because it may hold resources that the replacement needs.
-    pub(super) is_abandoned: bool,
-}
-
-impl Observed {
+impl Shard {
     /// Creates the planner's input from a JitsiShard. `revision` is the desired signalling revision, and
     /// `node_deadline` is `nodeDrainDeadline`. The caller sets the remaining fields: `ordinal`, `region`, `load`,
     /// `differs`, `can_be_copied` and those about the login.
     #[must_use]
-    pub fn new(resource: &JitsiShard, revision: &str, node_deadline: Option<Duration>, now: Timestamp) -> Self {
+    pub fn observe(resource: &JitsiShard, revision: &str, node_deadline: Option<Duration>, now: Timestamp) -> Self {
         let status = resource.status.as_ref();
         let label = resource.metadata.labels.as_ref().and_then(|labels| labels.get(SIGNALLING_REVISION));
         let running_revision = status.and_then(|status| status.signalling_revision.as_ref()).or(label);
+        let current = running_revision.is_some_and(|running| running == revision);
 
         let cordon = condition(resource, types::CORDONED, now).filter(|cordon| cordon.is_true);
         let interrupted = cordon.is_some_and(|cordon| {
             cordon.reason == NODE_INTERRUPTED || node_deadline.is_some_and(|deadline| cordon.age >= deadline)
         });
 
-        let shard = Shard {
+        let is_used = status.is_some_and(|status| status.tunnels.max(status.conferences) > Some(0));
+        // Keep an outdated shard on an unreachable node: the node may return, whereas the new template may never work.
+        let is_last_resort = !current && failures(resource, now).any(|failure| failure.reason == NODE_UNREACHABLE);
+        let is_abandoned =
+            !is_used && !is_last_resort && failures(resource, now).any(|failure| failure.age >= ABANDON_TIMEOUT);
+
+        let groups = status.into_iter().flat_map(|status| &status.groups);
+        Self {
             name: resource.metadata.name.clone().unwrap_or_default(),
             drain: resource.spec.drain,
             standby: resource.spec.standby,
@@ -138,25 +109,12 @@ impl Observed {
             deleting: resource.metadata.deletion_timestamp.is_some(),
             phase: current_phase(resource),
             announced: is_announced(resource),
-            current: running_revision.is_some_and(|running| running == revision),
+            current,
             cordoned: cordon.is_some(),
             urgent: interrupted || (cordon.is_some() && node_deadline.is_some()),
             interrupted,
             waiting_for: status.and_then(|status| status.waiting_for.clone()),
-            ..Shard::default()
-        };
-
-        let is_used = status.is_some_and(|status| status.tunnels.max(status.conferences) > Some(0));
-        // Keep an outdated shard on an unreachable node: the node may return, whereas the new template may never work.
-        let is_last_resort =
-            !shard.current && failures(resource, now).any(|failure| failure.reason == NODE_UNREACHABLE);
-        let is_abandoned =
-            !is_used && !is_last_resort && failures(resource, now).any(|failure| failure.age >= ABANDON_TIMEOUT);
-
-        let groups = status.into_iter().flat_map(|status| &status.groups);
-        Self {
             health: Health::of(resource, now),
-            has_outdated_login: false,
             is_copy: resource.metadata.annotations.as_ref().is_some_and(|all| all.contains_key(COPY_OF)),
             is_stalled: condition(resource, types::STALLED, now)
                 .is_some_and(|stalled| stalled.reason == "RolloutStuck"),
@@ -167,7 +125,7 @@ impl Observed {
             revision: running_revision.cloned(),
             created: resource.metadata.creation_timestamp.as_ref().map(|time| time.0),
             is_abandoned,
-            ..shard.into()
+            ..Self::default()
         }
     }
 
@@ -183,15 +141,15 @@ impl Observed {
             Verdict::Unconfirmed(why) => {
                 self.health = Health::Working;
                 if self.ready() {
-                    self.shard.waiting_for = Some(format!("the proxies to send it rooms ({why})"));
+                    self.waiting_for = Some(format!("the proxies to send it rooms ({why})"));
                 }
             }
             Verdict::Refused(why) => {
                 self.health = Health::Failing;
                 self.is_refused = true;
-                self.shard.waiting_for = Some(format!("the proxies to accept it ({why})"));
+                self.waiting_for = Some(format!("the proxies to accept it ({why})"));
                 if matches!(self.phase, Some(Phase::Ready | Phase::Spare)) {
-                    self.shard.phase = Some(Phase::Degraded);
+                    self.phase = Some(Phase::Degraded);
                 }
             }
         }
@@ -249,45 +207,6 @@ fn successor_size(group: &GroupStatus) -> i32 {
     match group.kind {
         GroupKind::Jibri | GroupKind::SipJibri => group.desired.min(group.idle + group.starting),
         GroupKind::Jvb | GroupKind::Jigasi => group.desired,
-    }
-}
-
-impl Deref for Observed {
-    type Target = Shard;
-
-    fn deref(&self) -> &Shard {
-        &self.shard
-    }
-}
-
-impl From<Shard> for Observed {
-    fn from(shard: Shard) -> Self {
-        let health = match shard.phase {
-            _ if !shard.announced => Health::Starting,
-            _ if shard.ready() => Health::Serving,
-            Some(Phase::Ready | Phase::Spare | Phase::Draining | Phase::Drained) => Health::Working,
-            Some(Phase::Degraded) => Health::Failing,
-            _ => Health::Unknown,
-        };
-
-        Self {
-            has_outdated_login: !shard.current,
-            has_changed_login: false,
-            has_other_pods: false,
-            can_be_copied: false,
-            is_refused: false,
-            is_copy: false,
-            is_stalled: false,
-            lacks_capacity_for: None,
-            overloaded_for: None,
-            recording: Recording::default(),
-            sizes: BTreeMap::new(),
-            revision: None,
-            created: None,
-            is_abandoned: false,
-            shard,
-            health,
-        }
     }
 }
 

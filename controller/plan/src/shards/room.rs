@@ -2,10 +2,10 @@
 
 use std::time::Duration;
 
-use super::{Action, Health, Observed, Plan, Wanted, select::Selection};
+use super::{Action, Health, Plan, Shard, Wanted, select::Selection};
 use crate::capacity::{SETTLING_TIME, is_attempt_due};
 
-impl Observed {
+impl Shard {
     /// Returns whether this is a new shard whose essential pods do not fit.
     pub(super) fn awaits_room(&self) -> bool {
         self.active() && self.health == Health::Starting && self.lacks_capacity_for.is_some()
@@ -35,7 +35,7 @@ impl Selection<'_> {
     }
 
     /// Gives up one shard for a new one that does not fit, if that costs no meeting.
-    pub(super) fn make_room(&mut self, wanted: Wanted, shards: &[Observed]) {
+    pub(super) fn make_room(&mut self, wanted: Wanted, shards: &[Shard]) {
         let Some(last) = self.targets.iter().rposition(|shard| shard.needs_room_now()) else { return };
 
         // New shards can share the free capacity so that none of them starts.
@@ -46,7 +46,7 @@ impl Selection<'_> {
 
         // The new shard may never fit, so at most one shard is missing at a time.
         let serving = || self.kept().filter(|shard| shard.health == Health::Serving);
-        let is_dispensable = |old: &Observed| {
+        let is_dispensable = |old: &Shard| {
             let alternatives = serving().filter(|kept| kept.records_like(old)).count();
             match old.health {
                 Health::Serving => alternatives >= wanted.shards.max(2),
@@ -64,7 +64,7 @@ impl Selection<'_> {
 
     /// Returns whether no shard works, and all new shards wait for capacity.
     pub(super) fn is_deadlocked(&self) -> bool {
-        let is_hopeful = |shard: &Observed| match shard.health {
+        let is_hopeful = |shard: &Shard| match shard.health {
             Health::Starting => !shard.awaits_room(),
             health => health <= Health::Unknown,
         };

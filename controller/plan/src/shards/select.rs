@@ -2,32 +2,32 @@
 
 use std::{cmp::Reverse, time::Duration};
 
-use super::{Health, Observed, Wanted, standby, successor};
+use super::{Health, Shard, Wanted, standby, successor};
 
 /// The role of each shard in one plan. Shards without a role continue to drain or to stand by.
 #[derive(Default)]
 pub(super) struct Selection<'a> {
     /// The desired shards, none of which needs replacement.
-    pub(super) targets: Vec<&'a Observed>,
+    pub(super) targets: Vec<&'a Shard>,
     /// Active shards that stay until enough other shards are serving.
-    pub(super) interim: Vec<&'a Observed>,
+    pub(super) interim: Vec<&'a Shard>,
     /// Whether shards are desired, but none of the `targets` and `interim` shards works.
     pub(super) needs_fallback: bool,
-    fallback: Option<&'a Observed>,
+    fallback: Option<&'a Shard>,
     /// Active shards that are not needed, with the least useful last.
-    pub(super) surplus: Vec<&'a Observed>,
+    pub(super) surplus: Vec<&'a Shard>,
     /// A shard that is removed so that a new one, a proxy or a bridge fits.
-    pub(super) gives_way: Option<&'a Observed>,
+    pub(super) gives_way: Option<&'a Shard>,
     /// An interim shard that gets a changed login in place.
-    pub(super) restarted: Option<&'a Observed>,
+    pub(super) restarted: Option<&'a Shard>,
     /// Number of shards to create from the current template.
     pub(super) to_create: usize,
     /// The outdated shard to copy while an upgrade is stuck, once for each copy.
-    pub(super) to_copy: Vec<&'a Observed>,
+    pub(super) to_copy: Vec<&'a Shard>,
 }
 
 impl<'a> Selection<'a> {
-    pub(super) fn new(wanted: Wanted, shards: &'a [Observed], proxy_wait: Option<Duration>) -> Self {
+    pub(super) fn new(wanted: Wanted, shards: &'a [Shard], proxy_wait: Option<Duration>) -> Self {
         let mut ranked: Vec<_> = shards.iter().filter(|shard| !shard.deleting).collect();
         ranked.sort_by_cached_key(|shard| target_rank(shard, wanted, shards));
 
@@ -70,16 +70,16 @@ impl<'a> Selection<'a> {
     }
 
     /// Returns the shards that are active once the plan has been executed.
-    pub(super) fn kept(&self) -> impl Iterator<Item = &'a Observed> {
+    pub(super) fn kept(&self) -> impl Iterator<Item = &'a Shard> {
         self.targets.iter().chain(&self.interim).chain(&self.fallback).copied()
     }
 
-    pub(super) fn keeps(&self, shard: &Observed) -> bool {
+    pub(super) fn keeps(&self, shard: &Shard) -> bool {
         self.kept().any(|kept| kept.name == shard.name)
     }
 
     /// Returns whether an active shard is still needed, given the higher-ranked shards that have been selected so far.
-    fn still_needs(&self, shard: &Observed, wanted: Wanted) -> bool {
+    fn still_needs(&self, shard: &Shard, wanted: Wanted) -> bool {
         let serving = || self.kept().filter(|kept| kept.health == Health::Serving);
         let must_leave_node = shard.interrupted && serving().any(|kept| !kept.urgent);
         let has_superseded_login = shard.has_changed_login && serving().any(|kept| !kept.has_changed_login);
@@ -101,7 +101,7 @@ impl<'a> Selection<'a> {
 
     /// Returns the number of shards to create now. This excludes replacements that must wait for an earlier replacement
     /// to finish.
-    fn missing(&self, wanted: Wanted, shards: &[Observed]) -> usize {
+    fn missing(&self, wanted: Wanted, shards: &[Shard]) -> usize {
         if self.is_deadlocked() {
             return 0;
         }
@@ -127,7 +127,7 @@ impl<'a> Selection<'a> {
         // Replacing a shard on a cordoned node must not wait for calls on other nodes to end. So while such a shard is
         // kept, shards that drain on other nodes do not count towards the limit of one extra shard.
         let has_cordon = self.kept().any(|shard| shard.cordoned);
-        let occupies_surge = |shard: &Observed| self.keeps(shard) || !shard.standby && (shard.cordoned || !has_cordon);
+        let occupies_surge = |shard: &Shard| self.keeps(shard) || !shard.standby && (shard.cordoned || !has_cordon);
         let existing = shards.iter().filter(|shard| !shard.is_urgent() && occupies_surge(shard)).count();
 
         let surge = if self.awaits_room() { 0 } else { (wanted.shards + 1).saturating_sub(existing) };
@@ -136,7 +136,7 @@ impl<'a> Selection<'a> {
 
     /// Returns the number of shards that are missing if those with the current template do not count.
     fn missing_copies(&self, wanted: Wanted) -> usize {
-        let is_staying = |shard: &&Observed| {
+        let is_staying = |shard: &&Shard| {
             let must_go = shard.health == Health::Lost || shard.cordoned || shard.is_refused;
             !shard.current && !must_go
         };
@@ -149,7 +149,7 @@ impl<'a> Selection<'a> {
     /// Returns how many more shards may be created before the total reaches twice the desired number (including spares)
     /// plus one. This limits urgent replacements, which may land on nodes that fail too. Shards in an ordinary drain
     /// are not counted, because a drain can last for hours.
-    fn surge_left(&self, wanted: Wanted, shards: &[Observed]) -> usize {
+    fn surge_left(&self, wanted: Wanted, shards: &[Shard]) -> usize {
         let limit = 2 * (wanted.shards + wanted.spares.unwrap_or(0)) + 1;
         let counted = shards.iter().filter(|shard| shard.active() || shard.is_urgent() || self.keeps(shard));
 
@@ -158,7 +158,7 @@ impl<'a> Selection<'a> {
 }
 
 /// Returns a sort key that puts the shards most worth keeping first.
-fn target_rank(shard: &Observed, wanted: Wanted, all: &[Observed]) -> impl Ord + use<> {
+fn target_rank(shard: &Shard, wanted: Wanted, all: &[Shard]) -> impl Ord + use<> {
     let tier = match (shard.active(), shard.health) {
         (false, health) if health.works() => 1,
         // Only with autoscaling does a failing shard rank behind working inactive ones, because it then goes on
@@ -176,7 +176,7 @@ fn target_rank(shard: &Observed, wanted: Wanted, all: &[Observed]) -> impl Ord +
 
 /// Returns a sort key for interim shards. Those best able to serve until the targets are ready come first. Among equal
 /// ones, the oldest template is replaced first, so that repeated edits do not leave one shard outdated for ever.
-fn interim_rank(shard: &Observed, wanted: Wanted, all: &[Observed]) -> impl Ord + use<> {
+fn interim_rank(shard: &Shard, wanted: Wanted, all: &[Shard]) -> impl Ord + use<> {
     let ability = (shard.health, shard.interrupted, shard.urgent, shard.retire, shard.cordoned);
     let first_used =
         all.iter().filter(|other| other.revision == shard.revision).filter_map(|other| other.created).min();

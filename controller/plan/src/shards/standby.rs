@@ -6,11 +6,11 @@ use std::cmp::Reverse;
 
 use controller_api::Phase;
 
-use super::{Observed, Plan, Shard, Wanted};
+use super::{Plan, Shard, Wanted};
 
 /// Returns the sort key for choosing a shard to take out of service. The shard with the highest key is chosen first:
 /// starting shards, then failed shards, then the emptiest. The fullest shard of each region is chosen last.
-pub(super) fn rank(shard: &Shard, wanted: Wanted, all: &[Observed]) -> impl Ord + use<> {
+pub(super) fn rank(shard: &Shard, wanted: Wanted, all: &[Shard]) -> impl Ord + use<> {
     // A shard with unknown load may be full.
     let emptiness = |shard: &Shard| (shard.load.is_some(), Reverse(shard.load), shard.ordinal.is_none(), shard.ordinal);
     let mut same_region = all.iter().filter(|other| other.active() && other.works() && other.region == shard.region);
@@ -22,17 +22,17 @@ pub(super) fn rank(shard: &Shard, wanted: Wanted, all: &[Observed]) -> impl Ord 
     (!shard.announced, has_failed, has_fuller_in_region, emptiness(shard))
 }
 
-fn stands_by(shard: &&Observed) -> bool {
+fn stands_by(shard: &&Shard) -> bool {
     shard.standby && !shard.is_leaving()
 }
 
 /// Returns the number of spares to create. A standby shard that still has conferences counts as a future spare.
-pub(super) fn missing(wanted: Wanted, shards: &[Observed]) -> usize {
+pub(super) fn missing(wanted: Wanted, shards: &[Shard]) -> usize {
     wanted.spares.unwrap_or(0).saturating_sub(shards.iter().filter(stands_by).count())
 }
 
 /// Drains the standby shards that are no longer needed.
-pub(super) fn release<'a>(plan: &mut Plan, wanted: Wanted, unselected: impl Iterator<Item = &'a Observed>) {
+pub(super) fn release<'a>(plan: &mut Plan, wanted: Wanted, unselected: impl Iterator<Item = &'a Shard>) {
     let mut all: Vec<_> = unselected.filter(stands_by).collect();
     all.sort_by_key(|shard| (!shard.announced, shard.ordinal));
 

@@ -5,7 +5,7 @@ use std::{cmp::Reverse, collections::BTreeMap, iter};
 
 use controller_api::GroupKind;
 
-use super::{Health, Observed, Wanted};
+use super::{Health, Shard, Wanted};
 
 /// The origin of a new shard's spec, and its initial size.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -17,14 +17,9 @@ pub struct NewShard {
 }
 
 /// Describes the new shards: a copy of each of `to_copy`, and `to_create` with the current template.
-pub(super) fn new_shards(
-    wanted: Wanted,
-    shards: &[Observed],
-    to_copy: &[&Observed],
-    to_create: usize,
-) -> Vec<NewShard> {
+pub(super) fn new_shards(wanted: Wanted, shards: &[Shard], to_copy: &[&Shard], to_create: usize) -> Vec<NewShard> {
     // Which shard drains for a new one is decided only once that serves, so the largest are provided for first.
-    let is_replaced = |shard: &&Observed| !shard.standby && (shard.is_leaving() || shard.needs_replacement(wanted));
+    let is_replaced = |shard: &&Shard| !shard.standby && (shard.is_leaving() || shard.needs_replacement(wanted));
     let mut replaced: Vec<_> = shards.iter().filter(is_replaced).collect();
     replaced.sort_by_key(|shard| Reverse(shard.bridges()));
 
@@ -37,17 +32,17 @@ pub(super) fn new_shards(
 
 /// Returns the outdated shard whose spec last worked, if an upgrade is stuck: no shard with the current template works,
 /// and one of them has stalled or is refused by the proxies.
-pub(super) fn original(wanted: Wanted, shards: &[Observed]) -> Option<&Observed> {
+pub(super) fn original(wanted: Wanted, shards: &[Shard]) -> Option<&Shard> {
     let current = || shards.iter().filter(|shard| shard.current && !shard.is_leaving());
-    let has_failed = |shard: &Observed| shard.is_refused || (shard.is_stalled && shard.health == Health::Starting);
+    let has_failed = |shard: &Shard| shard.is_refused || (shard.is_stalled && shard.health == Health::Starting);
     let is_stuck = current().any(has_failed) && !current().any(|shard| shard.health.works());
     if wanted.at_once || !is_stuck {
         return None;
     }
 
     // A login that has been withdrawn does not return to service, in a copy either.
-    let has_withdrawn_login = |shard: &Observed| shard.has_outdated_login && shard.is_leaving();
-    let has_worked = |shard: &&Observed| shard.can_be_copied && shard.announced && !shard.is_refused;
+    let has_withdrawn_login = |shard: &Shard| shard.has_outdated_login && shard.is_leaving();
+    let has_worked = |shard: &&Shard| shard.can_be_copied && shard.announced && !shard.is_refused;
 
     let candidates = shards.iter().filter(has_worked).filter(|shard| !has_withdrawn_login(shard));
     candidates.min_by_key(|shard| (shard.has_changed_login, shard.health, Reverse(shard.created)))

@@ -13,6 +13,7 @@ fn shard(text: &str) -> Shard {
         phase: Some(Phase::Ready),
         announced: true,
         current: true,
+        health: Health::Serving,
         ..Shard::default()
     };
     for attribute in attributes {
@@ -22,8 +23,8 @@ fn shard(text: &str) -> Shard {
             "interrupted" => (one.cordoned, one.urgent, one.interrupted) = (true, true, true),
             "cordoned" => one.cordoned = true,
             "differs" => one.differs = true,
-            "starts" => (one.phase, one.announced) = (Some(Phase::Starting), false),
-            "broken" => one.phase = Some(Phase::Degraded),
+            "starts" => (one.phase, one.announced, one.health) = (Some(Phase::Starting), false, Health::Starting),
+            "broken" => (one.phase, one.health) = (Some(Phase::Degraded), Health::Failing),
             "drains" => (one.drain, one.phase) = (true, Some(Phase::Draining)),
             "drained" => (one.drain, one.phase) = (true, Some(Phase::Drained)),
             // The status refers to an older spec.
@@ -36,12 +37,19 @@ fn shard(text: &str) -> Shard {
             participants => one.load = Some(Load { people: participants.parse().unwrap(), conferences: 1 }),
         }
     }
+    if !one.ready() {
+        one.health = one.health.max(Health::Working);
+    }
     one
+}
+
+fn planned(wanted: Wanted, shards: &[Shard]) -> Plan {
+    plan(wanted, shards, &BTreeSet::new(), None)
 }
 
 /// Returns the planned actions as text or, if there are none, what the plan is waiting for.
 fn summarize(wanted: Wanted, shards: &[Shard]) -> String {
-    let plan = plan(wanted, shards);
+    let plan = planned(wanted, shards);
     let actions = format!("{:?}", plan.actions).replace(['[', ']', '"'], "");
     if actions.is_empty() { plan.waiting_for.unwrap_or_default() } else { actions }
 }
@@ -180,13 +188,13 @@ fn safe_changes_are_applied_in_place() {
 #[test]
 fn draining_shard_with_outdated_login_is_not_taken_back_even_without_graceful_upgrades() {
     let wanted = Wanted { shards: 1, spares: None, at_once: true };
-    let mut shards = [Observed::from(shard("0,old,drains"))];
+    let mut shards = [shard("0,old,drains")];
 
     shards[0].has_outdated_login = true;
-    assert_eq!(plan_observed(wanted, &shards, &BTreeSet::new()).actions, [Action::Create(1)]);
+    assert_eq!(planned(wanted, &shards).actions, [Action::Create(1)]);
 
     shards[0].has_outdated_login = false;
-    assert_eq!(plan_observed(wanted, &shards, &BTreeSet::new()).actions, [Action::Undrain("x-0".into())]);
+    assert_eq!(planned(wanted, &shards).actions, [Action::Undrain("x-0".into())]);
 }
 
 #[test]
@@ -220,8 +228,9 @@ fn ordinals_stay_below_twice_the_shard_count_through_repeated_upgrades() {
                     let idle = if one.standby { Phase::Spare } else { Phase::Ready };
                     let draining = if step % 8 == 0 { Phase::Drained } else { Phase::Draining };
                     (one.announced, one.phase) = (true, Some(if one.drain { draining } else { idle }));
+                    one.health = if one.ready() { Health::Serving } else { Health::Working };
                 }
-                for action in plan(wanted, &shards).actions {
+                for action in planned(wanted, &shards).actions {
                     let mut set = |name: &str, flags| {
                         let one = shards.iter_mut().find(|one| one.name == name).unwrap();
                         (one.drain, one.standby) = flags;
@@ -261,10 +270,10 @@ fn unused_lost_shard_eventually_makes_room_for_a_replacement_that_cannot_start()
             "spec": {"domain": "meet.example.org"},
             "status": {"state": "ready", "tunnels": tunnels, "conditions": [failure]},
         }));
-        let lost = Observed::new(&resource.unwrap(), "", None, jiff::Timestamp::from_second(minutes * 60).unwrap());
+        let lost = Shard::observe(&resource.unwrap(), "", None, jiff::Timestamp::from_second(minutes * 60).unwrap());
 
         let wanted = Wanted { shards: 1, ..Wanted::default() };
-        let plan = plan_observed(wanted, &[lost, shard("1,starts").into()], &BTreeSet::new());
+        let plan = planned(wanted, &[lost, shard("1,starts")]);
         assert_eq!(plan.actions.contains(&Action::Drain("x-0".into())), drains, "{minutes} min, {tunnels} tunnels");
     }
 }
@@ -274,10 +283,10 @@ fn shard_with_the_oldest_template_is_replaced_first() {
     let shards =
         [("0,old", "first", 0), ("1", "third", 200), ("2,old", "second", 100)].map(|(text, revision, second)| {
             let created = jiff::Timestamp::from_second(second).ok();
-            Observed { revision: Some(revision.to_owned()), created, ..shard(text).into() }
+            Shard { revision: Some(revision.to_owned()), created, ..shard(text) }
         });
 
-    let plan = plan_observed(Wanted { shards: 2, ..Wanted::default() }, &shards, &BTreeSet::new());
+    let plan = planned(Wanted { shards: 2, ..Wanted::default() }, &shards);
     assert_eq!(plan.actions, [Action::Drain("x-0".to_owned())]);
 }
 
@@ -286,11 +295,11 @@ fn only_an_urgent_replacement_gives_up_recording() {
     for (old, old_records, drains) in
         [("0,old", true, false), ("0,old", false, true), ("0,old,cordoned", true, true), ("0,old,broken", true, true)]
     {
-        let mut shards = [old, "1"].map(|text| Observed::from(shard(text)));
+        let mut shards = [old, "1"].map(shard);
         shards[0].recording.is_established = old_records;
         shards[1].recording.is_unproven = true;
 
-        let plan = plan_observed(Wanted { shards: 1, ..Wanted::default() }, &shards, &BTreeSet::new());
+        let plan = planned(Wanted { shards: 1, ..Wanted::default() }, &shards);
         assert_eq!(plan.actions.contains(&Action::Drain("x-0".into())), drains, "{old}");
     }
 }
@@ -308,27 +317,25 @@ fn proxy_has_priority_over_a_new_shard_during_an_attempt_while_a_shard_works() {
     ];
 
     for (text, seconds, expected) in cases {
-        let lacking_capacity = |shard: Shard| Observed {
-            lacks_capacity_for: (!shard.announced).then_some(Duration::ZERO),
-            ..Observed::from(shard)
-        };
+        let lacking_capacity =
+            |shard: Shard| Shard { lacks_capacity_for: (!shard.announced).then_some(Duration::ZERO), ..shard };
         let shards: Vec<_> = text.split_whitespace().map(shard).map(lacking_capacity).collect();
         let wanted = Wanted { shards: 1, ..Wanted::default() };
 
-        let (plan, _) = plan_with_proxy_wait(wanted, &shards, &BTreeSet::new(), seconds.map(Duration::from_secs));
+        let plan = plan(wanted, &shards, &BTreeSet::new(), seconds.map(Duration::from_secs));
         assert_eq!(format!("{:?}", plan.actions), expected, "{text} after {seconds:?} s");
     }
 }
 
 #[test]
 fn empty_shard_that_the_proxies_refuse_makes_room_for_its_replacement() {
-    let mut shards = ["0,old", "1,old,40", "2,starts"].map(|text| Observed::from(shard(text)));
-    shards[0].shard.load = Some(Load { people: 0, conferences: 0 });
+    let mut shards = ["0,old", "1,old,40", "2,starts"].map(shard);
+    shards[0].load = Some(Load { people: 0, conferences: 0 });
     shards[0].apply_verdict(&crate::verdict::Verdict::Refused("it is evacuated".to_owned()));
     shards[2].lacks_capacity_for = Some(crate::capacity::SETTLING_TIME);
 
     let wanted = Wanted { shards: 2, ..Wanted::default() };
-    let (plan, _) = plan_with_proxy_wait(wanted, &shards, &Default::default(), None);
+    let plan = planned(wanted, &shards);
     assert!(plan.actions.contains(&Action::Drain("x-0".to_owned())), "{:?}", plan.actions);
 }
 
@@ -344,15 +351,14 @@ fn emptiest_shard_restarts_with_a_changed_login_that_does_not_fit() {
     ];
 
     for (text, seconds, expected) in cases {
-        let observe = |shard: Shard| Observed {
+        let observe = |shard: Shard| Shard {
             lacks_capacity_for: seconds.filter(|_| !shard.announced).map(Duration::from_secs),
             has_changed_login: !shard.current,
-            ..Observed::from(shard)
+            ..shard
         };
         let shards: Vec<_> = text.split_whitespace().map(shard).map(observe).collect();
 
-        let (plan, _) =
-            plan_with_proxy_wait(Wanted { shards: 2, ..Wanted::default() }, &shards, &BTreeSet::new(), None);
+        let plan = planned(Wanted { shards: 2, ..Wanted::default() }, &shards);
         assert_eq!(format!("{:?}", plan.actions), expected, "{text} after {seconds:?} s");
     }
 }
@@ -360,15 +366,14 @@ fn emptiest_shard_restarts_with_a_changed_login_that_does_not_fit() {
 #[test]
 fn new_shard_gives_back_the_capacity_of_a_shard_that_restarts_with_a_changed_login() {
     for (text, expected) in [("0,old 1,broken 2,starts", r#"[Delete("x-2")]"#), ("0,old 1,broken", "[]")] {
-        let observe = |shard: Shard| Observed {
+        let observe = |shard: Shard| Shard {
             lacks_capacity_for: shard.current.then_some(Duration::ZERO),
             has_changed_login: !shard.current,
-            ..Observed::from(shard)
+            ..shard
         };
         let shards: Vec<_> = text.split_whitespace().map(shard).map(observe).collect();
 
-        let (plan, _) =
-            plan_with_proxy_wait(Wanted { shards: 2, ..Wanted::default() }, &shards, &BTreeSet::new(), None);
+        let plan = planned(Wanted { shards: 2, ..Wanted::default() }, &shards);
         assert_eq!(format!("{:?}", plan.actions), expected, "{text}");
     }
 }

@@ -1,8 +1,8 @@
 //! Describes what a plan is waiting for, for the Jitsi's status.
 
-use super::{Health, Observed, Wanted, select::Selection};
+use super::{Health, Shard, Wanted, select::Selection};
 
-pub(super) fn describe(wanted: Wanted, shards: &[Observed], selection: &Selection<'_>) -> Option<String> {
+pub(super) fn describe(wanted: Wanted, shards: &[Shard], selection: &Selection<'_>) -> Option<String> {
     let mut text = next_replacement(wanted, shards, selection).or_else(|| unfinished(shards))?;
 
     let cordoned = names(shards.iter().filter(|shard| shard.cordoned));
@@ -15,12 +15,12 @@ pub(super) fn describe(wanted: Wanted, shards: &[Observed], selection: &Selectio
     Some(text)
 }
 
-pub(super) fn names<'a>(shards: impl IntoIterator<Item = &'a Observed>) -> String {
+pub(super) fn names<'a>(shards: impl IntoIterator<Item = &'a Shard>) -> String {
     shards.into_iter().map(|shard| shard.name.as_str()).collect::<Vec<_>>().join(", ")
 }
 
 /// Describes what must happen before the next interim shard drains.
-fn next_replacement(wanted: Wanted, shards: &[Observed], selection: &Selection<'_>) -> Option<String> {
+fn next_replacement(wanted: Wanted, shards: &[Shard], selection: &Selection<'_>) -> Option<String> {
     let old = selection.interim.last()?;
     let next = &old.name;
 
@@ -37,17 +37,17 @@ fn next_replacement(wanted: Wanted, shards: &[Observed], selection: &Selection<'
     })
 }
 
-fn unfinished(shards: &[Observed]) -> Option<String> {
+fn unfinished(shards: &[Shard]) -> Option<String> {
     let draining = names(shards.iter().filter(|shard| shard.drains()));
     let draining = (!draining.is_empty()).then(|| format!("{draining} to finish draining"));
 
-    let is_unready = |shard: &&Observed| !shard.drains() && !shard.ready() && !shard.is_available_spare();
+    let is_unready = |shard: &&Shard| !shard.drains() && !shard.ready() && !shard.is_available_spare();
     let parts: Vec<_> = draining.into_iter().chain(unready(shards.iter().filter(is_unready), "")).collect();
     (!parts.is_empty()).then(|| parts.join(", "))
 }
 
 /// Returns text such as `x-1, x-2 to be ready`, followed by what those shards are waiting for, without duplicates.
-fn unready<'a>(shards: impl Iterator<Item = &'a Observed>, suffix: &str) -> Option<String> {
+fn unready<'a>(shards: impl Iterator<Item = &'a Shard>, suffix: &str) -> Option<String> {
     let shards: Vec<_> = shards.collect();
 
     let mut reasons = Vec::new();

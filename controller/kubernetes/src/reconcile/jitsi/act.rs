@@ -26,12 +26,8 @@ use crate::{
 
 type Annotations = Vec<(&'static str, String)>;
 
-/// Input for the `Create` actions of a plan.
-pub(super) struct Creations {
-    pub(super) new_shards: BTreeMap<u32, NewShard>,
-    /// The regions of the shards that stay in service, and of those created so far.
-    pub(super) regions: Vec<Option<String>>,
-}
+/// The regions of the shards that stay in service, and of those created so far.
+pub(super) type Regions = Vec<Option<String>>;
 
 /// Returns the annotations from a shard's creation that an update keeps.
 pub(super) fn kept_annotations(shard: &JitsiShard) -> Annotations {
@@ -80,9 +76,9 @@ impl JitsiReconciler<'_> {
 
     /// Executes the plan. Events for successful actions are published even if another action fails, because the
     /// successful actions are not planned again.
-    pub(super) async fn execute(&self, plan: &Plan, creations: Creations) -> Result<(), apply::Error> {
+    pub(super) async fn execute(&self, plan: &Plan, regions: Regions) -> Result<(), apply::Error> {
         let mut notes_to_publish = Vec::new();
-        let done = self.act_all(plan, creations, &mut notes_to_publish).await;
+        let done = self.act_all(plan, regions, &mut notes_to_publish).await;
         self.context.events.publish(&self.jitsi.object_ref(&()), &notes_to_publish).await;
         done
     }
@@ -90,12 +86,12 @@ impl JitsiReconciler<'_> {
     async fn act_all(
         &self,
         plan: &Plan,
-        mut creations: Creations,
+        mut regions: Regions,
         notes_to_publish: &mut Vec<Note>,
     ) -> Result<(), apply::Error> {
         let mut refusals = Refusals::default();
         for (number, action) in (1..).zip(&plan.actions) {
-            if refusals.keep(self.act(action, &mut creations).await)?.is_some() {
+            if refusals.keep(self.act(plan, action, &mut regions).await)?.is_some() {
                 let notes = plan.notes.iter().filter(|(after, _)| *after == number).map(|(_, note)| note.clone());
                 notes_to_publish.extend(notes);
             }
@@ -103,10 +99,10 @@ impl JitsiReconciler<'_> {
         refusals.end()
     }
 
-    async fn act(&self, action: &Action, creations: &mut Creations) -> Result<(), apply::Error> {
+    async fn act(&self, plan: &Plan, action: &Action, regions: &mut Regions) -> Result<(), apply::Error> {
         let named = |name: &String| self.shard_named(name);
         match action {
-            Action::Create(ordinal) => self.create(*ordinal, creations).await?,
+            Action::Create(ordinal) => self.create(*ordinal, &plan.new_shards[ordinal], regions).await?,
             Action::Update(name) => {
                 let Some(shard) = named(name) else { return Ok(()) };
                 let document = self.document(name, self.desired_spec(self.region(shard)), &kept_annotations(shard));
@@ -140,8 +136,7 @@ impl JitsiReconciler<'_> {
         Ok(())
     }
 
-    async fn create(&self, ordinal: u32, creations: &mut Creations) -> Result<(), apply::Error> {
-        let new = creations.new_shards.remove(&ordinal).unwrap_or_default();
+    async fn create(&self, ordinal: u32, new: &NewShard, regions: &mut Regions) -> Result<(), apply::Error> {
         let name = self.model.shard_name(ordinal as usize);
 
         let mut annotations = Vec::new();
@@ -156,12 +151,12 @@ impl JitsiReconciler<'_> {
                 let spec = JitsiShardSpec { drain: false, standby: false, retire: false, groups: Vec::new(), ..spec };
                 (spec, original.labels().get(SIGNALLING_REVISION).cloned().unwrap_or_default())
             }
-            None => self.desired_spec(self.region_of_new(&creations.regions).as_deref()),
+            None => self.desired_spec(self.region_of_new(&regions).as_deref()),
         };
 
         let region = spec.template.region.as_ref().map(ToString::to_string);
         self.apply_shard(&name, None, self.document(&name, (spec, revision), &annotations)).await?;
-        creations.regions.push(region);
+        regions.push(region);
         Ok(())
     }
 

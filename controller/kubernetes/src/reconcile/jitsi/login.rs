@@ -1,7 +1,7 @@
 //! Reports the shards that still have the login of an earlier spec, to the operator and to the proxies.
 
 use controller_api::{JITSI_LABEL, LAST_RESORT, Phase, SHARD_LABEL, SHARD_STATE_LABEL};
-use controller_plan::{count, shards::Observed};
+use controller_plan::{count, shards::Shard};
 use k8s_openapi::api::core::v1::Service;
 use kube::{
     Api, ResourceExt,
@@ -16,12 +16,12 @@ use crate::{
     status::{Fact, kinds},
 };
 
-fn takes_rooms_with_old_login(shard: &Observed) -> bool {
+fn takes_rooms_with_old_login(shard: &Shard) -> bool {
     shard.has_changed_login && shard.announced && !shard.drains() && !shard.standby
 }
 
 /// Returns whether a shard with the new login is ready, so that the others drain as soon as the proxies accept it.
-pub(super) fn is_about_to_switch(shards: &[Observed]) -> bool {
+pub(super) fn is_about_to_switch(shards: &[Shard]) -> bool {
     let has_successor = shards.iter().any(|shard| !shard.has_changed_login && shard.phase == Some(Phase::Ready));
     has_successor && shards.iter().any(takes_rooms_with_old_login)
 }
@@ -29,7 +29,7 @@ pub(super) fn is_about_to_switch(shards: &[Observed]) -> bool {
 impl JitsiReconciler<'_> {
     /// Marks the shards that the plan could return to service. The proxies notice a failure sooner than this controller,
     /// and then need not wait for it.
-    pub(super) async fn mark_last_resorts(&self, shards: &[Observed]) -> Result<(), apply::Error> {
+    pub(super) async fn mark_last_resorts(&self, shards: &[Shard]) -> Result<(), apply::Error> {
         let services: Api<PartialObjectMeta<Service>> =
             Api::namespaced(self.context.client.clone(), &self.model.namespace);
         let selector = format!("{JITSI_LABEL}={},{SHARD_STATE_LABEL}", self.model.name);
@@ -57,13 +57,13 @@ impl JitsiReconciler<'_> {
     }
 
     /// Returns the `OutdatedLogin` condition, if it is true.
-    pub(super) fn login_condition(&self, shards: &[Observed]) -> Option<Fact> {
+    pub(super) fn login_condition(&self, shards: &[Shard]) -> Option<Fact> {
         let outdated: Vec<_> = shards.iter().filter(|shard| shard.has_changed_login && shard.announced).collect();
         if outdated.is_empty() {
             return None;
         }
 
-        let conferences = |shard: &&Observed| self.shard_named(&shard.name)?.status.as_ref()?.conferences;
+        let conferences = |shard: &&Shard| self.shard_named(&shard.name)?.status.as_ref()?.conferences;
         let total = outdated.iter().map(conferences).sum::<Option<i64>>();
         let conferences = match total {
             Some(0) => "no conference".to_owned(),

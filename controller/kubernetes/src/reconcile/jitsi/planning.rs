@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use controller_api::{JITSI_LABEL, JitsiShard, JitsiShardSpec, SHARD_LABEL};
 use controller_objects::{build, components::prosody::login, model::Strategy};
-use controller_plan::shards::{NewShard, Observed, Plan, Wanted, plan_with_proxy_wait};
+use controller_plan::shards::{Plan, Shard, Wanted, plan};
 use kube::ResourceExt;
 use serde_json::json;
 
@@ -15,7 +15,7 @@ use crate::{
 };
 
 impl JitsiReconciler<'_> {
-    pub(super) fn observe_shards(&self) -> Vec<Observed> {
+    pub(super) fn observe_shards(&self) -> Vec<Shard> {
         let mut by_region = BTreeMap::new();
 
         let observe = |resource| {
@@ -24,16 +24,15 @@ impl JitsiReconciler<'_> {
             let (spec, revision) = by_region.entry(region).or_insert_with(|| self.desired_spec(region)).clone();
 
             let mut observed =
-                Observed::new(resource, &revision, self.model.sample.node_drain_deadline, self.context.now());
+                Shard::observe(resource, &revision, self.model.sample.node_drain_deadline, self.context.now());
 
-            let shard = &mut observed.shard;
-            shard.ordinal = self.ordinal(resource);
-            shard.region = region.map(str::to_owned);
-            shard.load = self.context.fleet.focus_watch.load(&resource.uid().unwrap_or_default());
+            observed.ordinal = self.ordinal(resource);
+            observed.region = region.map(str::to_owned);
+            observed.load = self.context.fleet.focus_watch.load(&resource.uid().unwrap_or_default());
 
-            let document = self.document(&shard.name, (spec.clone(), revision), &kept_annotations(resource));
-            shard.differs = !drift::is_in_effect(&json!(resource), &document);
-            if shard.differs {
+            let document = self.document(&observed.name, (spec.clone(), revision), &kept_annotations(resource));
+            observed.differs = !drift::is_in_effect(&json!(resource), &document);
+            if observed.differs {
                 let checksum = document["metadata"]["annotations"][apply::CHECKSUM].as_str();
                 let is_manual_edit = resource.annotations().get(apply::CHECKSUM).map(String::as_str) == checksum;
                 self.compare_specs(&mut observed, &resource.spec, &spec, is_manual_edit);
@@ -55,7 +54,7 @@ impl JitsiReconciler<'_> {
     /// desired web image has already been tried, and is restored in place.
     fn compare_specs(
         &self,
-        observed: &mut Observed,
+        observed: &mut Shard,
         actual: &JitsiShardSpec,
         desired: &JitsiShardSpec,
         is_manual_edit: bool,
@@ -63,7 +62,7 @@ impl JitsiReconciler<'_> {
         if let Some((old, new)) = self.model_of(actual).zip(self.model_of(desired)) {
             // A web image can be ready and still break every meeting, so it is tried on a new shard first.
             let has_other_web_image = !is_manual_edit && old.web.pod.image != new.web.pod.image;
-            observed.shard.current &= !has_other_web_image;
+            observed.current &= !has_other_web_image;
 
             let has_other_signalling = build::signalling_revision(&old) != build::signalling_revision(&new);
             observed.can_be_copied = !observed.current && (has_other_signalling || has_other_web_image);
@@ -77,19 +76,15 @@ impl JitsiReconciler<'_> {
         observed.has_outdated_login = observed.has_changed_login || may_have_changed_login;
     }
 
-    pub(super) async fn plan(
-        &self,
-        wanted: Wanted,
-        shards: &[Observed],
-    ) -> Result<(Plan, BTreeMap<u32, NewShard>), apply::Error> {
+    pub(super) async fn plan(&self, wanted: Wanted, shards: &[Shard]) -> Result<Plan, apply::Error> {
         if self.model.paused {
-            return Ok(Default::default());
+            return Ok(Plan::default());
         }
 
         let proxy_wait = self.proxy_wait().await?;
-        let (plan, new_shards) = plan_with_proxy_wait(wanted, shards, &BTreeSet::new(), proxy_wait);
-        if new_shards.is_empty() {
-            return Ok((plan, new_shards));
+        let plan = plan(wanted, shards, &BTreeSet::new(), proxy_wait);
+        if plan.new_shards.is_empty() {
+            return Ok(plan);
         }
 
         let mut reserved = self.reserved_ordinals().await?;
@@ -99,7 +94,7 @@ impl JitsiReconciler<'_> {
         {
             reserve_colliding(&mut reserved, shards.iter().filter_map(|shard| shard.ordinal), ports.unsigned_abs());
         }
-        Ok(plan_with_proxy_wait(wanted, shards, &reserved, proxy_wait))
+        Ok(plan(wanted, shards, &reserved, proxy_wait))
     }
 
     /// Returns the ordinals that a new shard must not get: those of all shards in the namespace, and those of deleted

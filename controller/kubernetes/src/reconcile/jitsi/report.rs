@@ -1,5 +1,7 @@
 //! Computes the status of a Jitsi resource.
 
+use std::collections::BTreeSet;
+
 use controller_api::{Counts, JitsiShard, JitsiStatus, Phase, ShardState, ShardSummary};
 use controller_objects::{
     build::{Component, jitsi_selector},
@@ -7,7 +9,7 @@ use controller_objects::{
 };
 use controller_plan::{
     recording::NOT_WANTED,
-    shards::{Observed, Plan, Shard},
+    shards::{Plan, Shard},
     verdict::ProxyViews,
 };
 use kube::ResourceExt;
@@ -28,7 +30,7 @@ impl JitsiReconciler<'_> {
     /// counts as available without the TURN server and the shared services, because most participants do not need them.
     pub(super) fn status(
         &self,
-        view: &[Observed],
+        view: &[Shard],
         plan: &Plan,
         refused: Option<&apply::Error>,
         proxy: Option<&MissingEntrance>,
@@ -37,7 +39,7 @@ impl JitsiReconciler<'_> {
     ) -> JitsiStatus {
         let old = self.jitsi.status.clone().unwrap_or_default();
         let owned: Vec<_> = self.own_shards().collect();
-        let number = |pick: &dyn Fn(&Observed) -> bool| {
+        let number = |pick: &dyn Fn(&Shard) -> bool| {
             i32::try_from(view.iter().filter(|shard| pick(shard)).count()).unwrap_or(i32::MAX)
         };
 
@@ -138,6 +140,7 @@ impl JitsiReconciler<'_> {
         // The total is unknown if the count of any shard is unknown.
         let conferences = summaries.iter().map(|summary| summary.conferences).sum::<Option<i64>>();
         let revision = Some(env!("CARGO_PKG_VERSION").to_owned());
+        let announced = self.own_shards().filter(|shard| shard.status.as_ref().is_some_and(|one| one.state.is_some()));
 
         JitsiStatus {
             observed_generation: self.jitsi.metadata.generation,
@@ -151,6 +154,7 @@ impl JitsiReconciler<'_> {
             updated_shards: number(&|shard| shard.current && !shard.differs),
             conferences,
             selector: Some(jitsi_selector(&self.model.name)),
+            version: Vec::from_iter(announced.filter_map(web_tag).collect::<BTreeSet<_>>()).join(","),
             proxies,
             visitor_capacity: self.model.sample.visitors.as_ref().map(VisitorsModel::capacity),
             outside: self.outside_service().as_ref().map(observe::outside_status),
@@ -295,4 +299,13 @@ fn visitors_condition(shards: &[&JitsiShard]) -> Fact {
 
     let reason = if available > 0 { "Available" } else { "NoneAvailable" };
     Fact::new(kinds::VISITORS, available > 0, reason, format!("Available on {available} of {} shards.", shards.len()))
+}
+
+fn web_tag(shard: &JitsiShard) -> Option<&str> {
+    let template = &shard.spec.template;
+
+    match template.web.as_ref().and_then(|web| web.pod.image.as_deref()).filter(|image| !image.is_empty()) {
+        Some(image) => image.split('@').next()?.rsplit('/').next()?.split_once(':').map(|(_, tag)| tag),
+        None => template.image.as_ref()?.tag.as_deref(),
+    }
 }

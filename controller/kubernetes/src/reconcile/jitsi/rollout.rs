@@ -2,7 +2,7 @@
 
 use controller_api::{JITSI_LABEL, Phase, SHARD_LABEL};
 use controller_objects::build::{self, Component, JitsiObjects};
-use controller_plan::shards::{Action, Observed, Plan, Shard};
+use controller_plan::shards::{Action, Plan, Shard};
 
 use super::reconciler::JitsiReconciler;
 use crate::{
@@ -23,7 +23,7 @@ impl JitsiReconciler<'_> {
     pub(super) async fn follow_rollout(
         &self,
         objects: &JitsiObjects,
-        view: &[Observed],
+        view: &[Shard],
         refused: Option<&apply::Error>,
         missing: Option<&str>,
     ) -> Result<Rollout, apply::Error> {
@@ -64,7 +64,7 @@ impl JitsiReconciler<'_> {
     }
 
     /// Returns what remains to be done in a shard, and whether that is blocked.
-    fn remaining_step(&self, shard: &Observed) -> Option<(String, bool)> {
+    fn remaining_step(&self, shard: &Shard) -> Option<(String, bool)> {
         let name = &shard.name;
         if !shard.current {
             return Some((format!("{name} to be replaced"), false));

@@ -16,7 +16,7 @@ use crate::{
     recorders::{self, Recorder},
     report::{Busy, Report},
     scaling::{self, Basis, GroupModel, Measure, Options, Sample, Samples, ScalingInput, ScalingState, Step},
-    shards::{self, NODE_UNREACHABLE, NewShard, Observed, Wanted},
+    shards::{self, NODE_UNREACHABLE, NewShard, Wanted},
     verdict::Verdict,
 };
 
@@ -117,10 +117,10 @@ impl Controller {
     fn reconcile_jitsi(&mut self, cluster: &mut Cluster, people: &People) {
         let revision = self.template.to_string();
         let observe = |(shard, resource): (&Shard, &JitsiShard)| {
-            let mut observed = Observed::new(resource, &revision, None, timestamp(cluster.now));
-            observed.shard.ordinal = Some(shard.ordinal);
-            observed.shard.differs = !observed.current;
-            observed.shard.load = cluster.has_signalling(shard.uid).then(|| people.load(shard.uid));
+            let mut observed = shards::Shard::observe(resource, &revision, None, timestamp(cluster.now));
+            observed.ordinal = Some(shard.ordinal);
+            observed.differs = !observed.current;
+            observed.load = cluster.has_signalling(shard.uid).then(|| people.load(shard.uid));
             observed.apply_verdict(&Verdict::Accepted);
             observed
         };
@@ -128,7 +128,7 @@ impl Controller {
 
         let wanted = Wanted { shards: self.wanted, ..Wanted::default() };
         let proxy_wait = self.proxy_waits_since.map(|since| Duration::from_secs(cluster.now.abs_diff(since)));
-        let (plan, new_shards) = shards::plan_with_proxy_wait(wanted, &observed, &BTreeSet::new(), proxy_wait);
+        let plan = shards::plan(wanted, &observed, &BTreeSet::new(), proxy_wait);
 
         for action in plan.actions {
             cluster.trace(|| format!("{action:?}, with {} shards of template {revision} wanted", self.wanted));
@@ -138,7 +138,7 @@ impl Controller {
                 shards::Action::Create(ordinal) => {
                     let resource = json!({"metadata": {"name": ordinal.to_string()}, "spec": {"domain": "example.org"},
                         "status": {"signallingRevision": revision}});
-                    let origin = new_shards[&ordinal].clone();
+                    let origin = plan.new_shards[&ordinal].clone();
                     self.resources.push(serde_json::from_value(resource).unwrap());
                     self.shards.push(Shard { uid: cluster.next_uid(), ordinal, origin, ..Shard::default() });
                 }

@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 
 use super::world::{Node, Pods, Shard, Status, Template, World};
 use crate::{
-    shards::{NODE_INTERRUPTED, NODE_UNREACHABLE, Observed},
+    shards::{self, NODE_INTERRUPTED, NODE_UNREACHABLE},
     verdict::Verdict,
 };
 
@@ -17,16 +17,16 @@ const LONG_AGO: &str = "2026-01-01T11:54:00Z";
 
 /// Caches the planner's input for each distinct shard.
 #[derive(Default)]
-pub(super) struct Observer(HashMap<(u8, Shard, Template, bool), Observed>);
+pub(super) struct Observer(HashMap<(u8, Shard, Template, bool), shards::Shard>);
 
 impl Observer {
-    pub(super) fn observe(&mut self, world: &World) -> Vec<Observed> {
+    pub(super) fn observe(&mut self, world: &World) -> Vec<shards::Shard> {
         let keys = world.shards().map(|(ordinal, shard)| (ordinal, shard, world.template, world.are_proxies_silent));
         keys.map(|key| self.0.entry(key).or_insert_with(|| read(key)).clone()).collect()
     }
 }
 
-fn read((ordinal, shard, desired, are_proxies_silent): (u8, Shard, Template, bool)) -> Observed {
+fn read((ordinal, shard, desired, are_proxies_silent): (u8, Shard, Template, bool)) -> shards::Shard {
     let resource: JitsiShard = serde_json::from_value(json!({
         "metadata": {
             "name": ordinal.to_string(),
@@ -41,9 +41,9 @@ fn read((ordinal, shard, desired, are_proxies_silent): (u8, Shard, Template, boo
     }))
     .unwrap();
 
-    let mut observed = Observed::new(&resource, &format!("{desired:?}"), None, NOW.parse().unwrap());
-    observed.shard.ordinal = Some(ordinal.into());
-    observed.shard.differs = shard.template != desired;
+    let mut observed = shards::Shard::observe(&resource, &format!("{desired:?}"), None, NOW.parse().unwrap());
+    observed.ordinal = Some(ordinal.into());
+    observed.differs = shard.template != desired;
     observed.can_be_copied = shard.template != desired;
     observed.has_changed_login = !shard.template.has_login_of(desired);
     observed.has_outdated_login = observed.has_changed_login;

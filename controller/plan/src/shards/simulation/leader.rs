@@ -1,7 +1,11 @@
 //! The simulated controller, which performs the steps of `reconcile::jitsi` and `reconcile::shard` in the same order.
 
-use controller_api::{Phase, ShardState};
+use controller_api::{
+    DRAIN_FINALIZER, JitsiShard, JitsiShardSpec, Phase, ShardState, ShardStatus, condition_types as types,
+};
+use jiff::Timestamp;
 use rand::RngExt;
+use serde_json::json;
 
 use super::{
     super::{Action, Shard, Wanted, plan},
@@ -15,24 +19,39 @@ use crate::{
 };
 
 impl World {
+    /// Renders an object as a JitsiShard, and reads that as the controller does.
+    fn observe(&self, ordinal: u32, object: &Object) -> Shard {
+        let mut resource = JitsiShard::new(&format!("x-{ordinal}"), JitsiShardSpec::default());
+        resource.metadata.generation = object.generation.try_into().ok();
+        resource.metadata.finalizers = object.published_state.map(|_| vec![DRAIN_FINALIZER.to_owned()]);
+        resource.metadata.deletion_timestamp = object.deleting.then(|| self.time().into());
+        (resource.spec.drain, resource.spec.retire) = (object.drain, object.retire);
+
+        let condition = |kind: &str, status: &str, since: Timestamp| {
+            let condition = json!({"type": kind, "status": status, "reason": "", "message": "", "lastTransitionTime": since.to_string()});
+            serde_json::from_value(condition).unwrap()
+        };
+        let failure = object.silent_since.map(|since| condition(types::SIGNALLING, "False", since));
+        resource.status = Some(ShardStatus {
+            observed_generation: object.observed.try_into().ok(),
+            phase: object.phase,
+            state: object.published_state,
+            signalling_revision: Some(object.template.to_string()),
+            conditions: failure
+                .into_iter()
+                .chain([condition(types::AVAILABLE, "True", Timestamp::UNIX_EPOCH)])
+                .collect(),
+            ..ShardStatus::default()
+        });
+
+        let shard = Shard::observe(&resource, &self.template.to_string(), None, self.time());
+        Shard { ordinal: Some(ordinal), differs: !shard.current, ..shard }
+    }
+
     pub(super) fn reconcile_jitsi(&mut self) -> Result<(), Retry> {
         let observed_state = self.view();
-        let list: Vec<_> = observed_state
-            .iter()
-            .map(|(ordinal, object)| Shard {
-                name: format!("x-{ordinal}"),
-                ordinal: Some(*ordinal),
-                drain: object.drain,
-                retire: object.retire,
-                deleting: object.deleting,
-                phase: object.phase.filter(|_| object.observed == object.generation),
-                announced: object.published_state.is_some(),
-                current: object.template == self.template,
-                differs: object.template != self.template,
-                ..Shard::default()
-            })
-            .collect();
-        let plan = plan(Wanted { shards: self.wanted, ..Wanted::default() }, &list);
+        let list: Vec<_> = observed_state.iter().map(|(ordinal, object)| self.observe(*ordinal, object)).collect();
+        let plan = plan(Wanted { shards: self.wanted, ..Wanted::default() }, &list, &[].into(), None);
         for action in plan.actions {
             self.trace(|| format!("{action:?}"));
             let of = |name: &str| {
