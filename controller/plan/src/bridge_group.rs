@@ -17,7 +17,7 @@ pub struct BridgeGroup<'a> {
     pub step: Step,
     /// The state from the previous decision.
     pub state: &'a ScalingState,
-    /// The planning rules, whose `desired` and `max` are ignored.
+    /// The planning rules, whose `desired`, `max` and `waits_for_calls` are ignored.
     pub rules: &'a Rules,
     /// The group's pods.
     pub bridges: &'a [Bridge],
@@ -58,11 +58,12 @@ impl BridgeGroup<'_> {
         // so that a replacement can start before the old pod stops.
         let surge = i32::from(!self.model.autoscale && options.min == options.max);
         let max = options.max.max(decision.desired).saturating_add(surge);
-        let rules = Rules { desired: desired.min(self.allowed(counted, &options, now)), max, ..self.rules.clone() };
+        let allowed = desired.min(self.allowed(counted, &options, now));
 
         // A count that the operator has set keeps the operator's deadline.
-        let waits_for_calls = self.model.autoscale || rules.desired < desired;
-        let mut plan = bridges::plan_with(&rules, self.bridges, waits_for_calls, now);
+        let waits_for_calls = self.model.autoscale || allowed < desired;
+        let rules = Rules { desired: allowed, max, waits_for_calls, ..self.rules.clone() };
+        let mut plan = bridges::plan(&rules, self.bridges, now);
         if rules.desired < desired {
             plan.waiting.extend(self.allowance.describe().map(str::to_owned));
         }
@@ -78,13 +79,14 @@ impl BridgeGroup<'_> {
 
         let input = ScalingInput {
             model: self.model,
+            step: self.step,
             memory: self.state,
             count: counted + refused,
             busy: bridges::counts(&pending, now).counted() + refused,
             samples: self.samples,
             now,
         };
-        scaling::decide_by(self.step, &input)
+        scaling::decide(&input)
     }
 
     /// Returns the number of pods that the allowance permits.

@@ -69,14 +69,9 @@ pub fn counts(bridges: &[Bridge], now: Timestamp) -> Counts {
 /// Plans one reconcile of a group of bridges.
 #[must_use]
 pub fn plan(rules: &Rules, bridges: &[Bridge], now: Timestamp) -> Plan {
-    plan_with(rules, bridges, false, now)
-}
-
-/// Like [`plan`]. If `waits_for_calls`, a scale-down moves the participants at the deadline and disconnects nobody.
-pub(crate) fn plan_with(rules: &Rules, bridges: &[Bridge], waits_for_calls: bool, now: Timestamp) -> Plan {
     let statuses: Vec<BridgeStatus<'_>> = bridges.iter().map(|bridge| state::classify(bridge, now)).collect();
     let counts = state::counts(&statuses);
-    let choice = choose::GroupDecision { waits_for_calls, ..choose::choose(rules, &statuses, counts, now) };
+    let choice = choose::choose(rules, &statuses, counts, now);
 
     let mut actions: Vec<Action> = statuses
         .iter()

@@ -12,7 +12,7 @@ use jiff::Timestamp;
 pub use super::shards::input::Load;
 use super::{
     Note,
-    scaling::{self, Decision, GroupModel, Sample, Samples, ScaleCause, ScalingInput},
+    scaling::{self, Decision, GroupModel, Sample, Samples, ScaleCause, ScalingInput, Step},
     shards::Shard,
 };
 
@@ -74,8 +74,16 @@ impl Autoscaling {
         spread.iter_mut().for_each(|sample| sample.value /= f64::from(serving_shards));
 
         let memory = before.map(restore_state).unwrap_or_default();
-        let input = ScalingInput { model: &self.rule, memory: &memory, count, busy: 0, samples: &spread, now };
-        let mut decision = scaling::decide_with_guard(&input);
+        let input = ScalingInput {
+            model: &self.rule,
+            step: Step::Fixed,
+            memory: &memory,
+            count,
+            busy: 0,
+            samples: &spread,
+            now,
+        };
+        let mut decision = scaling::decide(&input);
 
         let scaled_up_at: Option<Timestamp> = before.and_then(|(_, status)| status.grown_at.as_ref()?.parse().ok());
         if let Some(until) = scaled_up_at

@@ -1,7 +1,7 @@
 //! Decides the desired number of instances in a group, from load, schedules and operator overrides. Performs no I/O.
 //!
-//! Load-based scaling follows jitsi-autoscaler. The differences and their reasons are listed in the module of
-//! [`decide`] and in `controller/plan/tests/vectors/parity.md`.
+//! Load-based scaling follows jitsi-autoscaler. The differences and their reasons are listed in the module
+//! `decision` and in `controller/plan/tests/vectors/parity.md`.
 //!
 //! - [`Measure`]: the load that one report shows.
 //! - [`samples`](Samples): recent load measurements, kept in the leader's memory.
@@ -10,7 +10,6 @@
 //! - [`Step`]: the choice between that rule and one whose step follows the load.
 //! - [`schedule`]: scaling options that apply at certain times.
 //! - [`decide`]: the complete decision, with state stored in the status ([`read_state`], [`write_state`]).
-//! - [`decide_with_guard`]: the same, without scale-downs that would immediately cause a scale-up.
 //! - [`full`]: one request that scales many groups.
 
 mod decision;
@@ -35,13 +34,11 @@ use std::time::Duration;
 use controller_api::GroupKind;
 use jiff::Timestamp;
 
-pub(crate) use self::scale_down_guard::decide_by;
 pub use self::{
-    decision::decide,
     measure::Measure,
     proportional::Step,
     samples::{Samples, retention},
-    scale_down_guard::decide_with_guard,
+    scale_down_guard::decide,
     state::{read_state, write_state},
 };
 use super::Note;
@@ -150,6 +147,8 @@ pub struct Sample {
 pub struct ScalingInput<'a> {
     /// Desired state of the group.
     pub model: &'a GroupModel,
+    /// The rule by which load changes the count.
+    pub step: Step,
     /// State from the previous decision.
     pub memory: &'a ScalingState,
     /// Number of starting or active instances, excluding those being removed.

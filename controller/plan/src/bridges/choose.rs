@@ -41,15 +41,13 @@ pub(super) struct GroupDecision {
     pub(super) ready: i32,
     /// Whether no bridge is active but one is about to be. Draining bridges are then not shut down yet.
     pub(super) hold: bool,
-    /// Whether a scale-down waits for calls even after its deadline.
-    pub(super) waits_for_calls: bool,
     /// Status messages that describe what the group is waiting for.
     pub(super) waiting: Vec<String>,
     /// Ongoing conditions, to be published as events.
     pub(super) lasting: Vec<Note>,
 }
 
-impl GroupDecision {
+impl Rules {
     /// Returns whether the bridge stays for as long as it has participants, because only a scale-down removes it.
     pub(super) fn waits_for(&self, status: &BridgeStatus<'_>) -> bool {
         let bridge = status.bridge;
@@ -82,7 +80,6 @@ pub(super) fn choose(rules: &Rules, statuses: &[BridgeStatus<'_>], counts: Count
         wait: false,
         ready: counts.active,
         hold: false,
-        waits_for_calls: false,
         waiting: Vec::new(),
         lasting: Vec::new(),
     };

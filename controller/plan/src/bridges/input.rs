@@ -128,6 +128,8 @@ pub struct Rules {
     pub max: i32,
     /// Whether pods are created and removed to reach the desired count.
     pub launch: bool,
+    /// Whether a scale-down only moves the participants at its deadline, and disconnects nobody.
+    pub waits_for_calls: bool,
     /// Maximum duration of a drain.
     pub drain_deadline: Duration,
     /// Time that a bridge gets to exit after the shutdown request, before it is deleted.

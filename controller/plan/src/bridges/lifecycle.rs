@@ -261,7 +261,7 @@ impl Lifecycle<'_> {
     fn moves_at_deadline(&self) -> bool {
         self.rules.move_endpoints != MoveEndpoints::Never
             || self.status.bridge.node_deadline.is_some()
-            || self.choice.waits_for(self.status)
+            || self.rules.waits_for(self.status)
     }
 
     /// Moves the participants off this bridge, if it has any and another bridge is active.
@@ -321,7 +321,7 @@ impl Lifecycle<'_> {
         }
 
         let deadline_passed = elapsed(started, self.now) >= self.rules.deadline_of(self.status.bridge);
-        let may_disconnect = deadline_passed && !self.choice.waits_for(self.status);
+        let may_disconnect = deadline_passed && !self.rules.waits_for(self.status);
         if elapsed(stopped, self.now) >= self.rules.stop_deadline && (empty || may_disconnect) {
             let note = if empty {
                 let text = format!(

@@ -83,7 +83,7 @@ fn describe_draining(rules: &Rules, statuses: &[BridgeStatus<'_>], choice: &Grou
     if unknown > 0 {
         text += &format!(", {unknown} with an unknown participant count");
     }
-    if leaving.iter().any(|status| choice.waits_for(status)) {
+    if leaving.iter().any(|status| rules.waits_for(status)) {
         text += ", until they have left or been moved";
     } else if let Some(deadline) = deadline {
         text += &format!(", until {deadline:.0} at the latest");

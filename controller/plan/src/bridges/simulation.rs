@@ -4,6 +4,7 @@
 //!
 //! Checked at every step:
 //! - No bridge with participants is deleted before both deadlines have passed, unless its node is lost.
+//! - An autoscaler's scale-down deletes no responsive bridge with participants.
 //! - At most `max` pods are not terminated.
 //! - While there are participants, a bridge is active, unless nodes or bridges failed recently.
 //! - A drain is not restarted while it runs, nor for the same reason shortly after it was cancelled.
@@ -23,8 +24,8 @@ pub(crate) use self::{cluster::Process, world::timestamp};
 
 /// Verifies that the oscillation check can fail.
 #[test]
-fn oscillation_is_detected_without_hysteresis() {
-    let runs: Vec<_> = (0..60).map(|seed| World::new(seed, false).without_hysteresis().run()).collect();
+fn oscillation_is_detected() {
+    let runs: Vec<_> = (0..60).map(|seed| World::new(seed, false).with_swinging_load().run()).collect();
     let found = runs.iter().filter(|day| day.as_ref().is_err_and(|why| why.contains("oscillates"))).count();
     println!("{found} of {} days oscillate", runs.len());
     assert!(found >= 12, "only {found} of {} days oscillate: the check is too lenient", runs.len());

@@ -23,6 +23,7 @@ pub(crate) fn rules(desired: i32, max: i32) -> Rules {
         desired,
         max,
         launch: true,
+        waits_for_calls: false,
         drain_deadline: Duration::from_secs(3600),
         stop_deadline: Duration::from_secs(300),
         move_endpoints: MoveEndpoints::Never,

@@ -15,9 +15,7 @@ use super::{
 };
 use crate::{
     report::Busy,
-    scaling::{
-        Basis, Decision, GroupModel, Sample, ScaleCause, ScalingInput, ScalingState, decide_with_guard, retention,
-    },
+    scaling::{Basis, Decision, GroupModel, Sample, ScaleCause, ScalingInput, ScalingState, Step, decide, retention},
 };
 
 /// Result of scaling one group.
@@ -87,12 +85,13 @@ pub(super) fn scale(input: &Input<'_>, snapshot: &Snapshot<'_>, unusable: &[(Str
     let regular = count - i32::from(to_replace > 0 && Some(count) > memory.desired);
     let model = input.model;
     let samples = &snapshot.observed.samples.list();
-    let scaling = ScalingInput { model, memory: &memory, count: regular, busy, samples, now: input.now };
-    let mut decision = decide_with_guard(&scaling);
+    let scaling =
+        ScalingInput { model, step: Step::Fixed, memory: &memory, count: regular, busy, samples, now: input.now };
+    let mut decision = decide(&scaling);
 
     let scales_down = decision.change.as_ref().is_some_and(|change| change.by == ScaleCause::Down);
     if scales_down && (regular < count || replace::hides_load(snapshot)) {
-        decision = decide_with_guard(&ScalingInput { samples: &[], ..scaling });
+        decision = decide(&ScalingInput { samples: &[], ..scaling });
         "not scaling down during a replacement".clone_into(&mut decision.why);
     }
 
@@ -136,8 +135,9 @@ pub(super) fn scale(input: &Input<'_>, snapshot: &Snapshot<'_>, unusable: &[(Str
 /// scheduled period is applied first, because it would otherwise overwrite the raised count in the next step.
 fn keep_existing(input: &Input<'_>, memory: ScalingState, existing: i32) -> ScalingState {
     let model = GroupModel { word: None, ..input.model.clone() };
-    let scheduled = decide_with_guard(&ScalingInput {
+    let scheduled = decide(&ScalingInput {
         model: &model,
+        step: Step::Fixed,
         memory: &memory,
         count: existing,
         busy: 0,

@@ -28,24 +28,17 @@ mod by_load;
 use controller_api::PeriodSpec;
 use jiff::{SignedDuration, Timestamp};
 
-use super::{Change, Decision, Options, ScaleCause, ScalingInput, ScalingState, Step, schedule};
+use super::{Change, Decision, Options, ScaleCause, ScalingInput, ScalingState, schedule};
 use crate::Note;
 
-/// Decides the group's desired number of instances.
-///
-/// The caller must store [`Decision::memory`] in the status ([`super::write_state`]) before applying the count.
-#[must_use]
-pub fn decide(input: &ScalingInput<'_>) -> Decision {
-    decide_with_step(input, Step::Fixed)
-}
-
-pub(super) fn decide_with_step(input: &ScalingInput<'_>, step: Step) -> Decision {
+/// Decides the group's desired number of instances, without the scale-down guard.
+pub(super) fn decide_unguarded(input: &ScalingInput<'_>) -> Decision {
     let mut builder = DecisionBuilder::begin(input);
     builder.apply_period_boundary();
     builder.apply_override();
     builder.advance_ramp();
     builder.apply_bounds();
-    builder.apply_load(step);
+    builder.apply_load(input.step);
     builder.finish()
 }
 

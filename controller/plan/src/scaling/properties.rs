@@ -128,7 +128,7 @@ fn decide_with(
     samples: &[Sample],
     now: Timestamp,
 ) -> Decision {
-    decide(&ScalingInput { model, memory, count, busy, samples, now })
+    decide_unguarded(&ScalingInput { model, step: Step::Fixed, memory, count, busy, samples, now })
 }
 
 /// Returns a state in which only load can change the count: within bounds, and with no override, period or grace

@@ -130,7 +130,7 @@ fn needed(total: f64, stress: f64, max: i32) -> i32 {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::scaling::{Sample, ScalingState, decide_by, testing::bridges};
+    use crate::scaling::{Sample, ScalingState, decide, testing::bridges};
 
     const NOW: i64 = 3600;
 
@@ -151,8 +151,7 @@ mod tests {
         let memory = &ScalingState { desired: Some(desired), grace_until, ..ScalingState::default() };
         let busy = desired - running;
 
-        decide_by(step, &ScalingInput { model, memory, count: desired, busy, samples: &samples, now: time(NOW) })
-            .desired
+        decide(&ScalingInput { model, step, memory, count: desired, busy, samples: &samples, now: time(NOW) }).desired
     }
 
     #[test]
@@ -183,9 +182,17 @@ mod tests {
             let samples: Vec<_> =
                 ages.iter().map(|age| Sample { instance: "a".to_owned(), at: time(*age), value: 1.5 }).collect();
             let memory = &ScalingState { desired: Some(2), ..ScalingState::default() };
-            let input = ScalingInput { model: &bridges(), memory, count: 2, busy: 0, samples: &samples, now: time(0) };
+            let input = ScalingInput {
+                model: &bridges(),
+                step: Step::Proportional,
+                memory,
+                count: 2,
+                busy: 0,
+                samples: &samples,
+                now: time(0),
+            };
 
-            decide_by(Step::Proportional, &input).desired
+            decide(&input).desired
         };
 
         assert_eq!([next(&[0, 10]), next(&[0, 64]), next(&[25, 50])], [3; 3]);

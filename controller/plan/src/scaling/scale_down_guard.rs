@@ -7,30 +7,25 @@
 //! ICE restart and the cluster a node.
 //!
 //! The guard therefore spreads the load of the evaluated periods over the instances that would remain. If the result
-//! reaches the scale-up threshold minus [`HEADROOM`], fewer instances are removed, or none. [`super::decide`] itself
-//! has no guard.
+//! reaches the scale-up threshold minus [`HEADROOM`], fewer instances are removed, or none.
 
 use super::{
-    Basis, Decision, ScaleCause, ScalingInput, decide,
-    decision::decide_with_step,
+    Basis, Decision, ScaleCause, ScalingInput,
+    decision::decide_unguarded,
     proportional::{HEADROOM, Step},
 };
 use crate::Note;
 
-/// Decides the desired number of bridges or Jigasi instances by the given rule.
-pub(crate) fn decide_by(step: Step, input: &ScalingInput<'_>) -> Decision {
-    match step {
-        Step::Fixed => decide_with_guard(input),
-        Step::Proportional => decide_with_step(input, step),
-    }
-}
-
-/// Like [`decide`], but scales bridges or Jigasi down only as far as the remaining instances can carry the load.
+/// Decides the group's desired number of instances. Bridges and Jigasi scale down only as far as the remaining instances
+/// can carry the load.
+///
+/// The caller must store [`Decision::memory`] in the status ([`super::write_state`]) before applying the count.
 #[must_use]
-pub fn decide_with_guard(input: &ScalingInput<'_>) -> Decision {
-    let mut decision = decide(input);
+pub fn decide(input: &ScalingInput<'_>) -> Decision {
+    let mut decision = decide_unguarded(input);
     let Some(change) = decision.change.as_mut().filter(|change| change.by == ScaleCause::Down) else { return decision };
-    if input.model.basis != Basis::Stress {
+    // The proportional rule leaves this headroom itself.
+    if input.model.basis != Basis::Stress || input.step == Step::Proportional {
         return decision;
     }
 
@@ -44,7 +39,7 @@ pub fn decide_with_guard(input: &ScalingInput<'_>) -> Decision {
     let fits = |remaining: i32| if remaining == 0 { from == 1 } else { spread(remaining) < limit };
     let Some(to) = (change.to..from).find(|remaining| fits(*remaining)) else {
         // Decide again without samples, which skips the scale-down and keeps the rest of the decision.
-        let mut decision = decide(&ScalingInput { samples: &[], ..*input });
+        let mut decision = decide_unguarded(&ScalingInput { samples: &[], ..*input });
         decision.why = format!(
             "not scaling down: stress {highest:.3} on {from} pods would become {:.3} on {}, too close to {}",
             spread(from - 1),
@@ -89,8 +84,9 @@ mod tests {
             })
             .collect();
         let memory = ScalingState { desired: Some(count), ..ScalingState::default() };
-        let input = ScalingInput { model, memory: &memory, count, busy: 0, samples: &samples, now: now() };
-        (decide(&input), decide_with_guard(&input))
+        let input =
+            ScalingInput { model, step: Step::Fixed, memory: &memory, count, busy: 0, samples: &samples, now: now() };
+        (decide_unguarded(&input), decide(&input))
     }
 
     fn model(up: f64, down: f64, quantity: i32) -> GroupModel {

@@ -169,7 +169,15 @@ fn run(vector: &Vector) -> Vec<String> {
             ));
         }
         let count = step.count.or(state.desired).unwrap();
-        let ours = decide(&ScalingInput { model: &model, memory: &state, count, busy: 0, samples: &samples, now });
+        let ours = decide_unguarded(&ScalingInput {
+            model: &model,
+            step: Step::Fixed,
+            memory: &state,
+            count,
+            busy: 0,
+            samples: &samples,
+            now,
+        });
         state = ours.memory.clone();
         let outcome = match ours.change.as_ref().map(|change| change.by) {
             Some(ScaleCause::Up) => "up",

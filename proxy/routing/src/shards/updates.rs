@@ -304,6 +304,7 @@ pub fn discovery_events(metrics: &Arc<Metrics>, readiness: &Readiness, clock: Cl
             metrics.discovery_problems.lock().insert(source, error.to_string());
         }
         DiscoveryEvent::NoneOffered => readiness.set_needs_shard(false),
+        DiscoveryEvent::Annotated(_) => {}
     })
 }
 

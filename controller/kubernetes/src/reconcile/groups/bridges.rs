@@ -58,6 +58,7 @@ pub(super) async fn group<'a>(ctx: &GroupContext<'a>) -> Result<Option<Group<'a>
         desired: scaling.options.min,
         max: scaling.options.max,
         launch: scaling.launch,
+        waits_for_calls: false,
         drain_deadline: bridges.deadline,
         stop_deadline: SHUTDOWN_TIMEOUT,
         move_endpoints: bridges.move_endpoints,

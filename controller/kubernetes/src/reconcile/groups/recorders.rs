@@ -208,6 +208,7 @@ fn decide(
     let samples = samples(ctx, model, found, states);
     scaling::decide(&scaling::ScalingInput {
         model,
+        step: scaling::Step::Fixed,
         memory: &scaling_state,
         count: tally.count(),
         busy: tally.taken(),

@@ -70,6 +70,13 @@ impl World {
         else {
             return;
         };
+        let is_surplus = pod.drain_state.reason.as_deref() == Some(reason::SCALE_DOWN) && !pod.drain_requested;
+        let is_on_good_node =
+            pod.node.is_some_and(|node| !self.nodes[node].cordoned && self.nodes[node].failed_at.is_none());
+        if self.model.autoscale && is_surplus && is_on_good_node && pod.healthy(self.now) && !pod.never_responds {
+            let what = format!("{} is scaled down with {participants} participants", pod.name);
+            return self.fail(&what);
+        }
         let (name, deadline, stop) =
             (pod.name.clone(), self.rules.drain_deadline.as_secs(), self.rules.stop_deadline.as_secs());
         let waited = |since: Option<(i64, i64)>| since.map_or(0, |(at, jumped)| self.now - at + self.jumped - jumped);

@@ -1,6 +1,6 @@
 //! The simulated controller: polls the bridges, decides and executes the plan, with injected faults.
 
-use jiff::{SignedDuration, Timestamp};
+use jiff::Timestamp;
 use rand::RngExt;
 
 use super::{
@@ -8,9 +8,10 @@ use super::{
     world::{NIGHT, View, World, timestamp},
 };
 use crate::{
-    bridges::{Action, Bridge, BridgeDrainState, PodPhase, Port, State, counts, plan},
-    scaling,
-    scaling::{Sample, ScaleCause, ScalingInput},
+    bridge_group::{BridgeGroup, Outcome},
+    bridges::{Action, Bridge, BridgeDrainState, Plan, PodPhase, Port, State},
+    capacity::Allowance,
+    scaling::{Sample, ScaleCause},
 };
 
 /// Seconds without a heartbeat after which a node counts as lost.
@@ -30,7 +31,7 @@ impl World {
         let view = self.view();
         self.view_is_stale = view.stale;
         self.advance(pause);
-        let died = self.decide(&view.bridges).and_then(|()| self.execute(&view)).is_err();
+        let died = self.decide(&view.bridges).and_then(|plan| self.execute(&plan, &view)).is_err();
         if !view.stale {
             self.previous_view = view;
         }
@@ -48,7 +49,11 @@ impl World {
         if now < self.outage_until && now < NIGHT {
             return;
         }
-        let sample = now >= self.decided_at + 20;
+        let sample = now >= self.sampled_at + 20;
+        if sample {
+            self.sampled_at = now;
+        }
+        let error = if now / 1200 % 2 == 0 { self.swing } else { -self.swing };
         for index in 0..self.pods.len() {
             let lost = self.fault_occurs("poll_lost");
             let pod = &mut self.pods[index];
@@ -59,7 +64,7 @@ impl World {
                 self.samples.push(Sample {
                     instance: pod.name.clone(),
                     at,
-                    value: report.stress.unwrap_or_default() + self.rng.random_range(-0.05..0.05),
+                    value: report.stress.unwrap_or_default() + error + self.rng.random_range(-0.05..0.05),
                 });
             }
             pod.report = Some(report);
@@ -108,40 +113,37 @@ impl World {
         View { bridges, versions, stale: false }
     }
 
-    /// Decides the desired count. The scaling state is written before the new count takes effect.
-    fn decide(&mut self, bridges: &[Bridge]) -> Result<(), LeaderLost> {
-        if self.now < self.decided_at + 25 {
-            return Ok(());
-        }
-        self.decided_at = self.now;
+    /// Plans the group. The scaling state is written before the plan takes effect.
+    fn decide(&mut self, bridges: &[Bridge]) -> Result<Plan, LeaderLost> {
         let now = self.clock();
-        let oldest = now - SignedDuration::from_secs(600);
+        let oldest = now - self.step.retention(&self.model);
         self.samples.retain(|sample| sample.at >= oldest);
-        let count = counts(bridges, now).counted();
-        let input = ScalingInput {
+        let group = BridgeGroup {
             model: &self.model,
-            memory: &self.scaling_state,
-            count,
-            busy: 0,
+            step: self.step,
+            state: &self.scaling_state,
+            rules: &self.rules,
+            bridges,
             samples: &self.samples,
-            now,
+            allowance: Allowance::ALL,
+            is_draining: false,
+            exceeds_quota: false,
         };
-        let decision = if self.no_hysteresis { scaling::decide(&input) } else { scaling::decide_with_guard(&input) };
+        let Outcome { decision, rules, plan } = group.plan(now);
         if decision.memory != self.scaling_state && self.fault_occurs("write_lost") {
             self.counts.add("failed writes", 1);
-            return Ok(());
+            return Ok(Plan::default());
         }
         if let Some(change) = &decision.change {
             self.trace(|| format!("desired: {} -> {} ({:?}), {}", change.from, change.to, change.by, decision.why));
             self.record_scaling(change.to - change.from, matches!(change.by, ScaleCause::Up | ScaleCause::Down));
         }
         self.scaling_state = decision.memory;
-        self.rules.desired = decision.desired;
-        if self.fault_occurs("leader_dies") { Err(LeaderLost) } else { Ok(()) }
+        self.rules = rules;
+        if self.fault_occurs("leader_dies") { Err(LeaderLost) } else { Ok(plan) }
     }
 
-    fn execute(&mut self, view: &View) -> Result<(), LeaderLost> {
-        let plan = plan(&self.rules, &view.bridges, self.clock());
+    fn execute(&mut self, plan: &Plan, view: &View) -> Result<(), LeaderLost> {
         let mut failed = Vec::new();
         for action in &plan.actions {
             if action.name().is_some_and(|name| failed.contains(&name)) {

@@ -11,7 +11,7 @@ use super::{cluster::SimPod, participants::Conference};
 use crate::{
     bridges::{Bridge, Ports, Rules, tests::rules},
     scaling,
-    scaling::{GroupModel, Options, Sample, testing::bridges},
+    scaling::{GroupModel, Options, Sample, Step, testing::bridges},
 };
 
 /// Length of a day in seconds.
@@ -66,8 +66,8 @@ pub(super) struct View {
 
 pub(super) struct World {
     pub(super) verbose: bool,
-    /// Whether the desired count follows the load without hysteresis.
-    pub(super) no_hysteresis: bool,
+    /// Error of the load samples, whose sign changes every 20 minutes.
+    pub(super) swing: f64,
     pub(super) rng: StdRng,
     /// True time, in seconds since the start of the day.
     pub(super) now: i64,
@@ -88,9 +88,10 @@ pub(super) struct World {
     /// The view of the previous reconcile.
     pub(super) previous_view: View,
     pub(super) view_is_stale: bool,
-    pub(super) decided_at: i64,
+    pub(super) sampled_at: i64,
     pub(super) rules: Rules,
     pub(super) model: GroupModel,
+    pub(super) step: Step,
     /// Scaling state, which is stored in the shard's status.
     pub(super) scaling_state: scaling::ScalingState,
     /// Load samples, which are kept in the leader's memory.
@@ -156,7 +157,7 @@ impl World {
         let (noon, second) = (rng.random_range(7..12) * 3600, rng.random_range(0.0..0.9));
         Self {
             verbose,
-            no_hysteresis: false,
+            swing: 0.0,
             now: 0,
             counts: Counts::default(),
             failed: None,
@@ -171,9 +172,10 @@ impl World {
             version: 0,
             previous_view: View::default(),
             view_is_stale: false,
-            decided_at: 0,
+            sampled_at: 0,
             rules,
             model,
+            step: if seed.is_multiple_of(2) { Step::Fixed } else { Step::Proportional },
             scaling_state: scaling::ScalingState::default(),
             samples: Vec::new(),
             skew: 0,
@@ -191,12 +193,9 @@ impl World {
         }
     }
 
-    /// Disables everything that prevents oscillation: the gap between the thresholds, the grace period and the
-    /// scale-down guard.
-    pub(super) fn without_hysteresis(mut self) -> Self {
-        self.no_hysteresis = true;
-        self.model.options.down_threshold = self.model.options.up_threshold;
-        self.model.grace = Duration::ZERO;
+    /// Makes the measured load swing across both thresholds, so that the desired count oscillates.
+    pub(super) fn with_swinging_load(mut self) -> Self {
+        (self.swing, self.step) = (0.5, Step::Fixed);
         self
     }
 

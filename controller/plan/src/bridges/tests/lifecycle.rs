@@ -5,7 +5,7 @@ use std::time::Duration;
 use controller_api::MoveEndpoints;
 
 use super::{at, bridges, check, notes, plan_at, rules, summarize, written_drain_state};
-use crate::bridges::{Rules, plan_with, reason};
+use crate::bridges::{Rules, reason};
 
 #[test]
 fn drain_is_recorded_before_the_command_is_sent() {
@@ -170,7 +170,8 @@ fn future_timestamps_restart_the_timers() {
 
 #[test]
 fn autoscaler_moves_participants_at_the_deadline_and_disconnects_nobody() {
-    let plan = |text| summarize(&plan_with(&rules(1, 3), &bridges(text, 9999), true, at(9999)));
+    let rules = Rules { waits_for_calls: true, ..rules(1, 3) };
+    let plan = |text| summarize(&plan_at(&rules, &bridges(text, 9999), 9999));
 
     assert_eq!(plan("5,drains,stops@3600 20"), "move 0");
     assert_eq!(plan("5,drains,stops@3600,said@5000 20"), "stop 0");

@@ -329,6 +329,7 @@ impl Shard {
         let model = GroupModel { kind: GroupKind::Jibri, basis: Basis::Availability, spares: Some(1), ..model };
         let decision = scaling::decide(&ScalingInput {
             model: &self.with_initial_size(model),
+            step: Step::Fixed,
             memory: &self.recorders,
             count: tally.count(),
             busy: tally.taken(),

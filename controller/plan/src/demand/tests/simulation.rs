@@ -20,7 +20,7 @@ use crate::{
     drain::{ProxyReport, ProxyShard, Reports},
     shard,
     shard::{ComponentHealth, View},
-    shards::{Action, Wanted, plan},
+    shards::{Action, Health, Wanted, plan},
 };
 
 /// A simulated shard with its conferences.
@@ -98,6 +98,12 @@ impl SimShard {
         (self.drain_state, self.published_state) = (outcome.memory, outcome.state().or(shard::state(&view)));
         (self.observed.phase, self.observed.announced) =
             (Some(shard::phase(&view, &outcome.progress)), self.published_state.is_some());
+        self.observed.health = match self.observed.phase {
+            _ if !self.observed.announced => Health::Starting,
+            _ if !up => Health::Failing,
+            Some(Phase::Ready) => Health::Serving,
+            _ => Health::Working,
+        };
         self.observed.load = up.then_some(Load { people: self.participants, conferences });
     }
 }
@@ -185,6 +191,8 @@ fn run(seed: u64, verbose: bool) -> Result<Counts, String> {
         let mut actions = plan(
             Wanted { shards: next.desired.try_into().unwrap(), spares: Some(next.spares), at_once: false },
             &observed,
+            &[].into(),
+            None,
         )
         .actions;
         // Most simulated leader crashes happen while the leader has actions to execute.

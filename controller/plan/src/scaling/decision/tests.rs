@@ -48,9 +48,16 @@ impl Group {
                 samples.push(Sample { instance: instance.to_string(), at, value });
             }
         }
-        let input =
-            ScalingInput { model: &self.model, memory: &self.memory, count, busy: self.busy, samples: &samples, now };
-        let decision = decide(&input);
+        let input = ScalingInput {
+            model: &self.model,
+            step: Step::Fixed,
+            memory: &self.memory,
+            count,
+            busy: self.busy,
+            samples: &samples,
+            now,
+        };
+        let decision = decide_unguarded(&input);
         self.memory = decision.memory.clone();
         assert_eq!(self.memory.desired, Some(decision.desired));
         decision

@@ -113,7 +113,15 @@ fn grace_period_ends_on_a_whole_second() {
     model.word = Some((4, "one".to_owned()));
     let memory = ScalingState { desired: Some(3), ..ScalingState::default() };
     let now = at(0) + SignedDuration::from_millis(250);
-    let decision = decide(&ScalingInput { model: &model, memory: &memory, count: 3, busy: 0, samples: &[], now });
+    let decision = decide_unguarded(&ScalingInput {
+        model: &model,
+        step: Step::Fixed,
+        memory: &memory,
+        count: 3,
+        busy: 0,
+        samples: &[],
+        now,
+    });
     assert_eq!(decision.memory.grace_until, Some("2026-11-23T08:08:01Z".parse().unwrap()));
 }
 
