@@ -28,7 +28,6 @@ pub(crate) mod new_process;
 pub(crate) mod operator;
 mod pins;
 mod predecessor;
-pub(crate) mod released;
 pub(crate) mod socket;
 pub(crate) mod sockets;
 pub(crate) mod state;

@@ -88,8 +88,6 @@ struct CheckedShard {
     audit: Arc<Audit>,
     /// Whether the first attempt to connect to the shard's module is still running.
     awaits_module: bool,
-    /// Whether a process of release 0.2.0 had already given up the shard for its current fault.
-    was_broken: bool,
 }
 
 impl MeetingCheck {

@@ -63,8 +63,8 @@ pub(crate) use self::{restarts::Uptime, store::Outlook};
 pub struct ShardReport {
     /// An ID that changes whenever the module restarts.
     pub boot: String,
-    /// The release of the module that Prosody has loaded, unless it is older than 0.2.0.
-    pub version: Option<String>,
+    /// The release of the module that Prosody has loaded.
+    pub version: String,
     /// The number of proxies that use the shard.
     pub proxies: usize,
     /// The rooms with participants that no proxy has pinned to the shard.

@@ -14,7 +14,6 @@ use crate::{
     upgrade::{
         hand_over::HandOver,
         new_process::{NewProcess, NewProcessError},
-        released::StateFormat,
         socket::{Caller, UpgradeSocket},
         sockets::Sockets,
         wire::{self, Message},
@@ -82,10 +81,10 @@ impl MainLoop {
                         self.waiting.push(stream);
                         self.serve_operator(reloader, if_needed).await;
                     }
-                    Caller::NewProcess { stream, format } => {
+                    Caller::NewProcess(stream) => {
                         let pid = stream.peer_cred().ok().and_then(|peer| peer.pid()).unwrap_or(0);
                         tokio::select! {
-                            handed_over = self.hand_over(stream, format) => match handed_over {
+                            handed_over = self.hand_over(stream) => match handed_over {
                                 Ok(link) => return self.handed_over(link, pid).await,
                                 Err(error) => {
                                     let why = self.failure_reason(&error).await;
@@ -174,12 +173,12 @@ impl MainLoop {
         }
     }
 
-    async fn hand_over(&mut self, stream: UnixStream, format: StateFormat) -> io::Result<UnixStream> {
+    async fn hand_over(&mut self, stream: UnixStream) -> io::Result<UnixStream> {
         let socket = self.socket.as_mut().ok_or_else(|| io::Error::other("no socket"))?;
         // From here on, clients of the upgrade socket wait until the new process accepts their connections or this
         // process resumes accepting.
         socket.close();
-        tokio::time::timeout(HAND_OVER_TIMEOUT, self.hand_over.hand_over(stream, socket, format)).await?
+        tokio::time::timeout(HAND_OVER_TIMEOUT, self.hand_over.hand_over(stream, socket)).await?
     }
 
     async fn handed_over(&mut self, link: UnixStream, pid: i32) -> StopReason {

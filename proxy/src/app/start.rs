@@ -286,7 +286,7 @@ impl Components {
         self.updates
             .publish(&router.handle_all(self.takeover.inherited_shards(&router.shards(), snapshot), clock.now()));
 
-        self.takeover.take_over(&self.shared, &self.admin.state, &config.probes).await?;
+        self.takeover.take_over(&self.shared, &self.admin.state).await?;
 
         if let (Some(membership), Some(mesh)) = (&self.membership, self.mesh.take()) {
             membership.join(mesh);

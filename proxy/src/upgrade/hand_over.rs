@@ -18,7 +18,6 @@ use tokio::{
 
 use super::{
     pins::PinSender,
-    released::{self, StateFormat},
     socket::UpgradeSocket,
     state,
     wire::{self, Message, Role},
@@ -104,12 +103,7 @@ impl HandOver {
     ///
     /// # Errors
     /// Fails if the new process exits or times out before it serves.
-    pub(crate) async fn hand_over(
-        &mut self,
-        mut stream: UnixStream,
-        socket: &UpgradeSocket,
-        format: StateFormat,
-    ) -> io::Result<UnixStream> {
+    pub(crate) async fn hand_over(&mut self, mut stream: UnixStream, socket: &UpgradeSocket) -> io::Result<UnixStream> {
         wire::send(&mut stream, &self.welcome()).await?;
 
         let mut sockets = self.ports.copies()?;
@@ -121,9 +115,7 @@ impl HandOver {
         drop(sockets);
 
         self.send_overrides(&mut stream).await?;
-        if format == StateFormat::Sections {
-            self.send_sections(&mut stream, &state::early_owners(&self.admin.meeting_check)).await?;
-        }
+        self.send_sections(&mut stream, &state::early_owners(&self.admin.meeting_check)).await?;
 
         let mut sent = PinSender::new(self.room_key);
         let router = Arc::clone(&self.shared.routing.router);
@@ -139,18 +131,11 @@ impl HandOver {
         if let Some(snapshots) = &mut self.snapshots {
             snapshots.stop().await;
         }
-        match format {
-            StateFormat::Sections => self.send_sections(&mut stream, &state::owners(&self.shared, &self.admin)).await?,
-            StateFormat::Messages { takes_records } => {
-                released::send(&mut stream, &self.shared.routing, &self.admin.modules, takes_records).await?;
-            }
-        }
+        self.send_sections(&mut stream, &state::owners(&self.shared, &self.admin)).await?;
 
         self.shared.routing.decider.pause();
         let paused_at = Instant::now();
-        if format == StateFormat::Sections {
-            self.send_sections(&mut stream, &state::late_owners(&self.admin)).await?;
-        }
+        self.send_sections(&mut stream, &state::late_owners(&self.admin)).await?;
         if let Some(membership) = &mut self.membership {
             membership.leave().await;
         }

@@ -40,7 +40,7 @@ const MAX_CONCURRENT_QUERIES: usize = 1_024;
 
 /// Runs the serving process's end of the link: tracks the old process's tunnels, responds to its queries and forwards
 /// close commands. Returns when the old process exits or has to reconnect to this process's successor.
-pub(super) async fn serve_old(stream: UnixStream, pid: i32, shared: Arc<ProxyState>, can_send_updates: bool) {
+pub(super) async fn serve_old(stream: UnixStream, pid: i32, shared: Arc<ProxyState>) {
     let older = &shared.tunnels.old_processes;
     let (closing, to_close) = mpsc::unbounded_channel();
     let process = older.register(pid, closing);
@@ -48,9 +48,7 @@ pub(super) async fn serve_old(stream: UnixStream, pid: i32, shared: Arc<ProxySta
     let (replies, reply_rx) = mpsc::unbounded_channel();
     let (mut from, to) = stream.into_split();
     let writing = tokio::spawn(write(to, reply_rx, to_close));
-    if can_send_updates {
-        let _ = replies.send(Message::TakesUpdates);
-    }
+    let _ = replies.send(Message::TakesUpdates);
 
     let permits = Arc::new(tokio::sync::Semaphore::new(MAX_CONCURRENT_QUERIES));
     let reading = async {
@@ -137,7 +135,6 @@ pub(crate) async fn follow_new(stream: UnixStream, shared: &ProxyState) -> io::R
     let mut reported = BTreeMap::new();
     let mut sessions = shared.routing.sessions.subscribe();
     let mut slow_shards = SlowShards::default();
-    let mut sends_updates = false;
     let mut tick = tokio::time::interval(REPORT_INTERVAL);
     tick.set_missed_tick_behavior(MissedTickBehavior::Delay);
 
@@ -154,13 +151,13 @@ pub(crate) async fn follow_new(stream: UnixStream, shared: &ProxyState) -> io::R
                     break Err(error);
                 }
             }
-            Some(session) = sessions.recv(), if sends_updates => {
+            Some(session) = sessions.recv() => {
                 if let Err(error) = wire::send(&mut to, &Message::Session(session)).await {
                     break Err(error);
                 }
             }
             frame = frame_rx.recv() => match frame {
-                Some(Ok(Frame::Message(Message::TakesUpdates))) => sends_updates = true,
+                Some(Ok(Frame::Message(Message::TakesUpdates))) => {}
                 Some(Ok(Frame::Message(Message::Answer { ticket, answer }))) => {
                     if let Some(reply_tx) = waiting.remove(&ticket) {
                         let _ = reply_tx.send(answer);
@@ -180,8 +177,7 @@ pub(crate) async fn follow_new(stream: UnixStream, shared: &ProxyState) -> io::R
             },
             _ = tick.tick() => {
                 let responding = slow_shards.responding(&shared.routing.router, &shared.metrics);
-                if sends_updates
-                    && !responding.is_empty()
+                if !responding.is_empty()
                     && let Err(error) = wire::send(&mut to, &Message::Responding(responding)).await
                 {
                     break Err(error);

@@ -18,7 +18,6 @@ use tokio::{
 
 use super::{
     pins,
-    released::ReleasedState,
     wire::{self, Frame, Intent, Message, Role},
 };
 use crate::upgrade::socket::{self, UpgradeSocket};
@@ -48,7 +47,6 @@ pub(crate) struct Predecessor {
     pub(super) in_use: Vec<(ShardName, Vec<SocketAddr>)>,
     /// The sections that no owner has read yet.
     pub(super) sections: Sections,
-    pub(super) released: ReleasedState,
     /// Number of processes that preceded this one.
     pub(super) generation: u32,
     /// See [`Router::is_complete`].
@@ -82,7 +80,6 @@ impl Predecessor {
             sockets: Vec::new(),
             in_use: Vec::new(),
             sections: Sections::default(),
-            released: ReleasedState::default(),
             generation: 0,
             has_complete_pins: false,
             pid,
@@ -191,8 +188,6 @@ impl Predecessor {
                     refused += result.refused;
                 }
                 Frame::Message(Message::Orders(orders)) => _ = router.order_all(orders, clock.now()),
-                Frame::Message(Message::Down(shards)) => self.released.down = Some(shards),
-                Frame::Message(Message::Record(record)) => self.released.records.push(*record),
                 Frame::Section { name, bytes } => self.sections.append(&name, &bytes),
                 Frame::Message(message) if is_last(&message) => break,
                 Frame::Message(Message::No(why)) => return Err(TakeoverError::Refused(why)),

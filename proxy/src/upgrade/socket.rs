@@ -23,10 +23,7 @@ use tokio::{
     task::JoinHandle,
 };
 
-use super::{
-    released::StateFormat,
-    wire::{self, Intent, Message, PROTOCOL},
-};
+use super::wire::{self, Intent, Message, PROTOCOL};
 use crate::upgrade::link;
 
 /// Timeout for a client's hello.
@@ -40,7 +37,7 @@ const MAX_QUEUED_CALLERS: usize = 4;
 #[derive(Debug)]
 pub(crate) enum Caller {
     /// A new process that wants to take over.
-    NewProcess { stream: UnixStream, format: StateFormat },
+    NewProcess(UnixStream),
     /// An operator who requests an upgrade. With `if_needed`, a reload is preferred.
     Operator { stream: UnixStream, if_needed: bool },
 }
@@ -149,13 +146,11 @@ async fn receive(mut stream: UnixStream, shared: Arc<ProxyState>, room_key: u64,
     }
 
     let hello = tokio::time::timeout(HELLO_TIMEOUT, wire::receive_message(&mut stream)).await;
-    let Ok(Ok(Message::Hello { protocol, version, wants, room_key: theirs, if_needed, takes_records, takes_sections })) =
-        hello
-    else {
+    let Ok(Ok(Message::Hello { protocol, version, wants, room_key: theirs, if_needed, takes_sections })) = hello else {
         return tracing::warn!("upgrade.socket: refused a connection without a valid hello message");
     };
 
-    let refusal = if protocol != PROTOCOL {
+    let refusal = if protocol != PROTOCOL || !takes_sections {
         Some(format!(
             "release {version} uses a different upgrade protocol than {}; restart instead",
             env!("CARGO_PKG_VERSION")
@@ -174,9 +169,9 @@ async fn receive(mut stream: UnixStream, shared: Arc<ProxyState>, room_key: u64,
     let caller = match wants {
         Intent::Bond => {
             let pid = stream.peer_cred().ok().and_then(|peer| peer.pid()).unwrap_or(0);
-            return link::serve_old(stream, pid, shared, takes_sections).await;
+            return link::serve_old(stream, pid, shared).await;
         }
-        Intent::Takeover => Caller::NewProcess { stream, format: StateFormat::of(takes_sections, takes_records) },
+        Intent::Takeover => Caller::NewProcess(stream),
         Intent::Upgrade => Caller::Operator { stream, if_needed },
     };
     // Ignore a send error: the main loop ends only when the process exits.
@@ -186,17 +181,7 @@ async fn receive(mut stream: UnixStream, shared: Arc<ProxyState>, room_key: u64,
 /// Builds the first message that a client sends.
 pub(crate) fn hello(wants: Intent, room_key: u64) -> Message {
     let version = env!("CARGO_PKG_VERSION").into();
-    let takes_records = wants == Intent::Takeover;
-
-    Message::Hello {
-        protocol: PROTOCOL,
-        version,
-        wants,
-        room_key,
-        if_needed: false,
-        takes_records,
-        takes_sections: true,
-    }
+    Message::Hello { protocol: PROTOCOL, version, wants, room_key, if_needed: false, takes_sections: true }
 }
 
 #[cfg(test)]

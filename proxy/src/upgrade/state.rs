@@ -91,13 +91,17 @@ mod tests {
         for line in lines {
             let item: T::Item = serde_json::from_str(line).unwrap_or_else(|error| panic!("{line}: {error}"));
             let written = serde_json::to_value(item).unwrap();
-            assert!(is_contained(&serde_json::from_str(line).unwrap(), &written), "{line} became {written}");
+            let mut sample: Value = serde_json::from_str(line).unwrap();
+            if let Some(fields) = sample.as_object_mut() {
+                fields.retain(|name, _| !["failing_since", "is_broken"].contains(&name.as_str()));
+            }
+            assert!(is_contained(&sample, &written), "{line} became {written}");
         }
     }
 
     /// An item that cannot be read is ignored, so a renamed field would lose state without failing the upgrade.
     #[test]
-    fn items_of_earlier_releases_are_read_whole() {
+    fn items_of_the_last_release_are_read_whole() {
         assert_reads::<ShardUpdates>();
         assert_reads::<MeetingCheck>();
         assert_reads::<Modules>();

@@ -4,7 +4,7 @@ use std::{io, net::SocketAddr, path::Path, sync::Arc, time::Duration};
 
 use anyhow::Context;
 use proxy_base::{carry::Owner, clock::Clock};
-use proxy_config::{Probes, Upgrade};
+use proxy_config::Upgrade;
 use proxy_http::ProxyState;
 use proxy_routing::{
     routing::Routing,
@@ -162,18 +162,10 @@ impl Takeover {
     ///
     /// # Errors
     /// Fails if the old process disconnects or times out.
-    pub(crate) async fn take_over(
-        &mut self,
-        shared: &ProxyState,
-        admin: &AdminState,
-        probes: &Probes,
-    ) -> anyhow::Result<()> {
+    pub(crate) async fn take_over(&mut self, shared: &ProxyState, admin: &AdminState) -> anyhow::Result<()> {
         let Some(predecessor) = &mut self.predecessor else { return Ok(()) };
         let Routing { router, clock, .. } = &*shared.routing;
         predecessor.take_over(router, *clock).await?;
-
-        predecessor.released.import_records(&admin.modules);
-        admin.updates.publish(&router.handle_all(predecessor.released.check_results(probes), clock.now()));
 
         self.import(&state::owners(shared, admin), *clock);
         self.import(&state::late_owners(admin), *clock);
@@ -187,10 +179,9 @@ impl Takeover {
     /// Fails if the old process has rolled back, in which case this process must not serve.
     pub(crate) async fn serving(self, shared: &Arc<ProxyState>) -> anyhow::Result<Sockets> {
         if let Some(predecessor) = self.predecessor {
-            let has_sections = predecessor.released.is_unused();
             let pid = predecessor.pid;
             let link = predecessor.serving().await?;
-            tokio::spawn(link::serve_old(link, pid, Arc::clone(shared), has_sections));
+            tokio::spawn(link::serve_old(link, pid, Arc::clone(shared)));
         }
         Ok(self.kept)
     }

@@ -14,7 +14,6 @@ use std::{
     os::fd::{AsFd, OwnedFd},
 };
 
-use proxy_meetings::shard_module::TransferredRecord;
 use proxy_routing::{
     replicas::sessions::CarriedSession,
     routing::decider::{Query, QueryResult},
@@ -66,13 +65,10 @@ pub(crate) enum Message {
         wants: Intent,
         /// Fingerprint of the key with which room names are hashed. Pins hashed with a different key are unusable.
         room_key: u64,
-        /// Whether a reload may take the place of the requested upgrade. Earlier releases ignore this field.
+        /// Whether a reload may take the place of the requested upgrade.
         #[serde(default, skip_serializing_if = "std::ops::Not::not")]
         if_needed: bool,
-        /// Whether the client understands [`Message::Record`]. Earlier releases neither send nor read this field.
-        #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-        takes_records: bool,
-        /// Whether the client understands sections, and [`Message::TakesUpdates`].
+        /// Whether the client understands sections. A client that does not is refused.
         #[serde(default, skip_serializing_if = "std::ops::Not::not")]
         takes_sections: bool,
     },
@@ -81,10 +77,10 @@ pub(crate) enum Message {
         version: String,
         /// Number of processes that preceded the sender.
         generation: u32,
-        /// Addresses of the shards that have rooms. Earlier releases neither send nor read this field.
+        /// Addresses of the shards that have rooms.
         #[serde(default, skip_serializing_if = "Vec::is_empty")]
         shards: Vec<(ShardName, Vec<std::net::SocketAddr>)>,
-        /// Whether the pin table may lack recent rooms. Earlier releases neither send nor read this field.
+        /// Whether the pin table may lack recent rooms.
         #[serde(default, skip_serializing_if = "std::ops::Not::not")]
         incomplete: bool,
         /// The sender's process ID. The socket's credentials name the process that first listened on it.
@@ -97,14 +93,10 @@ pub(crate) enum Message {
     Sockets(Vec<(Role, String)>),
     /// Operators' overrides of shard states.
     Orders(Vec<ShardOverride>),
-    /// Shards that the old process considers down. Only for releases without sections.
-    Down(Vec<ShardName>),
     /// Ends the initial transfer of the pin table. Later changes follow.
     Table,
     /// The new process has everything that it needs to serve.
     Ready,
-    /// The rules of one meeting, sent between `Ready` and `Yours`. Only for releases without sections.
-    Record(Box<TransferredRecord>),
     /// The old process has stopped placing rooms, has left the cluster and has sent all pins.
     Yours,
     /// The new process is able to accept connections.
@@ -121,7 +113,7 @@ pub(crate) enum Message {
     Ask {
         ticket: u64,
         question: Query,
-        /// The request's shard preference. Releases without preferences neither send nor read this field.
+        /// The request's shard preference.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         wish: Option<Preference>,
     },
@@ -131,7 +123,7 @@ pub(crate) enum Message {
     CloseRoom { key: RoomKey, shards: Vec<ShardName> },
     /// Tells the old process to close all tunnels to a shard.
     CloseShard(ShardName),
-    /// Announces that the serving process understands `Session` and `Responding`.
+    /// Release 0.4.0 sends `Session` and `Responding` only after it has received this.
     TakesUpdates,
     /// An XMPP session of the old process that was interrupted, and that its client will try to resume.
     Session(CarriedSession),
@@ -322,21 +314,6 @@ mod tests {
         for text in include_str!("wire.txt").lines() {
             let message: Message = serde_json::from_str(text).unwrap_or_else(|error| panic!("{text}: {error}"));
             assert_eq!(serde_json::to_string(&message).unwrap(), text);
-        }
-    }
-
-    /// Either end of the link may be a release without preferences.
-    #[test]
-    fn query_without_preference_keeps_its_encoding() {
-        let text = r#"{"Ask":{"ticket":7,"question":{"Pin":"0000000000000000000000000000000a"}}}"#;
-        let question = Query::Pin(RoomKey(10));
-        let ask = Message::Ask { ticket: 7, question, wish: None };
-        assert_eq!(serde_json::to_string(&ask).unwrap(), text);
-        let wish = Some(Preference { shard: ShardName::new("a").ok(), ..Preference::default() });
-        for wish in [None, wish] {
-            let ask = Message::Ask { ticket: 7, question, wish: wish.clone() };
-            let read = serde_json::from_slice(&serde_json::to_vec(&ask).unwrap()).unwrap();
-            assert!(matches!(read, Message::Ask { ticket: 7, wish: decoded, .. } if decoded == wish));
         }
     }
 

@@ -9,10 +9,6 @@ pub enum Fitness {
     /// The shard is expected to require a login, but the check has not confirmed that it does. The shard gets no new
     /// rooms, and requests for its rooms wait.
     Unverified,
-    /// No meeting can start on the shard. It gets no new rooms as long as a shard that is `Fit` accepts them.
-    Unfit(String),
-    /// Like `Unfit`, but running meetings cannot continue either, so this replica also reports the shard as down.
-    Broken(String),
     /// The shard admits people whom it should not. It is marked as down, even if no other shard is available.
     Exposed(String),
     /// The shard may admit people whom it should not, or spoil meetings, but that is only inferred from its setup. It
@@ -23,8 +19,8 @@ pub enum Fitness {
     /// The shard is new, and the check has no result yet. It gets no new rooms as long as a shard that has passed the
     /// check accepts them.
     Unchecked,
-    /// No meeting can start on the shard. Unlike `Unfit` and `Broken`, this leaves it to the registry to decide whether
-    /// and when the rooms move.
+    /// No meeting can start on the shard. It gets no new rooms as long as a shard that is `Fit` accepts them. The
+    /// registry decides whether and when its rooms move.
     Failing {
         /// A description of the fault.
         why: String,
@@ -51,7 +47,7 @@ impl Fitness {
     /// Returns the fault that keeps meetings from starting.
     pub(crate) fn fault(&self) -> Option<&str> {
         match self {
-            Self::Unfit(why) | Self::Broken(why) | Self::Failing { why, .. } => Some(why),
+            Self::Failing { why, .. } => Some(why),
             _ => None,
         }
     }

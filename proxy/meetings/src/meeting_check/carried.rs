@@ -12,8 +12,8 @@ pub struct CarriedCheck {
     pub(super) shard: ShardName,
     pub(super) addresses: Vec<SocketAddr>,
     pub(super) assessment: Arc<Assessment>,
-    /// Only release 0.2.0 uses this timer. The registry carries its own.
-    pub(super) failing_since: Option<Timestamp>,
+    /// Always false. Release 0.4.0 requires this field in a rollback.
+    #[serde(skip_deserializing)]
     pub(super) is_broken: bool,
     pub(super) exported: Timestamp,
 }

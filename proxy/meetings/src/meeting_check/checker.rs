@@ -104,7 +104,6 @@ impl Checker {
             assessment: carried.as_ref().map(CarriedCheck::assessment),
             audit: Arc::default(),
             awaits_module: false,
-            was_broken: carried.is_some_and(|carried| carried.is_broken),
         }
     }
 
@@ -258,14 +257,7 @@ impl Checker {
             assessment.expect_site();
         }
 
-        let fitness = match assessment.fitness() {
-            Fitness::Failing { why, ends_calls: true, is_unverified: false } if checked.was_broken => {
-                Fitness::Broken(why)
-            }
-            fitness => fitness,
-        };
-
-        checked.was_broken = matches!(fitness, Fitness::Broken(_));
+        let fitness = assessment.fitness();
         checked.assessment = Some(Arc::new(assessment));
         Some(fitness)
     }

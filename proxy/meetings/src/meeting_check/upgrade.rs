@@ -38,16 +38,14 @@ impl Carry for MeetingCheck {
 
         // The assessment contains the observation, and the audit is repeated at once.
         for (shard, checked) in &*shards.lock() {
-            let CheckedShard { addresses, assessment, was_broken, task: _, observation: _, awaits_module: _, audit: _ } =
-                checked;
+            let CheckedShard { addresses, assessment, task: _, observation: _, awaits_module: _, audit: _ } = checked;
             let Some(assessment) = assessment else { continue };
 
             items.push(CarriedCheck {
                 shard: shard.clone(),
                 addresses: addresses.to_vec(),
                 assessment: Arc::clone(assessment),
-                failing_since: None,
-                is_broken: *was_broken,
+                is_broken: false,
                 exported: to_wall(clock.now()),
             });
         }

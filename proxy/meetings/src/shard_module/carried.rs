@@ -44,7 +44,7 @@ impl Carry for Modules {
 
         let mut items = vec![Item::Gaps { pins: pins.map(&to_wall), records: to_wall(records) }];
         items.push(Item::RefusedCalls(*refused_calls.lock()));
-        items.extend(self.export_records().into_iter().map(|record| Item::Record(Box::new(record))));
+        items.extend(self.store.lock().export(Instant::now()).into_iter().map(|record| Item::Record(Box::new(record))));
         items
     }
 
@@ -72,12 +72,8 @@ impl Carry for Modules {
 }
 
 impl Modules {
-    pub fn export_records(&self) -> Vec<TransferredRecord> {
-        self.store.lock().export(Instant::now())
-    }
-
     /// Stores the old process's records. The pins must have been received before.
-    pub fn import_records(&self, records: Vec<TransferredRecord>) {
+    fn import_records(&self, records: Vec<TransferredRecord>) {
         if !self.is_enabled() {
             return;
         }

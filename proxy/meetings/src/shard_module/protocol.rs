@@ -78,8 +78,8 @@ pub(super) struct Page {
     /// An ID that changes whenever the module restarts. `cursor` is only valid together with this ID.
     pub(super) boot: String,
     pub(super) cursor: u64,
-    /// The module's release. Modules before 0.2.0 do not report it.
-    pub(super) version: Option<String>,
+    /// The module's release.
+    pub(super) version: String,
     /// The protections that the shard can restore.
     pub(super) supported: Protections,
     /// The shard's health. It is present if the poll has requested it and the module has already determined it.

@@ -177,10 +177,8 @@ pub(super) fn members(response: &Value) -> String {
 pub(super) fn haproxy(response: &Value) -> String {
     let status = match (response["learned"] == true, response["obstacles"].as_array()) {
         (false, _) => "NOT synchronized yet",
-        // Earlier releases do not report obstacles.
-        (true, None) => "synchronized",
         (true, Some(obstacles)) if obstacles.is_empty() => "synchronized: it is safe to switch",
-        (true, Some(_)) => "synchronized, but do NOT switch yet",
+        (true, _) => "synchronized, but do NOT switch yet",
     };
 
     let mut out = format!(

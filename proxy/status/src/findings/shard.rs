@@ -215,7 +215,7 @@ fn check_module(status: Status) -> Option<Finding> {
 
 fn check_module_version(facts: &ShardFacts<'_>) -> Option<Finding> {
     let own = env!("CARGO_PKG_VERSION");
-    let version = facts.report.as_ref()?.version.as_deref().unwrap_or("0.1.0");
+    let version = &facts.report.as_ref()?.version;
     if !is_older(version, own) {
         return None;
     }

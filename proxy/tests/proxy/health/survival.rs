@@ -121,10 +121,14 @@ async fn site_with_one_shard_survives_restarts_only_if_sessions_can_be_resumed()
 
 #[tokio::test]
 #[ignore = "needs Prosody and nginx: make test-all"]
-async fn status_names_the_shard_whose_module_reports_no_version() {
+async fn status_names_the_shard_whose_module_is_older() {
     let mut shards = Shards::start(OPEN, OPEN).await;
     let feed = shards.1.prosody.key_file().with_file_name("modules/roompin_feed.lib.lua");
-    fs::write(&feed, fs::read_to_string(&feed).unwrap().replace("content.version = VERSION;", "")).unwrap();
+    fs::write(
+        &feed,
+        fs::read_to_string(&feed).unwrap().replace("content.version = VERSION;", "content.version = '0.1.0';"),
+    )
+    .unwrap();
     shards.1.prosody.process.kill();
     shards.1.prosody.process.restart();
 

@@ -149,8 +149,7 @@ impl ShardRecord {
     }
 
     fn have_calls_ended(&self) -> bool {
-        let is_broken = matches!(self.fitness, Some(Fitness::Broken(_)));
-        is_broken || self.call_fault == FaultTimer::Expired || self.responsiveness == Responsiveness::Lost
+        self.call_fault == FaultTimer::Expired || self.responsiveness == Responsiveness::Lost
     }
 
     /// The timers run only while another shard works. Otherwise the first shard to recover from a common failure would

@@ -88,7 +88,10 @@ async fn previews_and_refusals_tell_slowness_from_overrides() {
     admin.post("/v1/shards/b/ready").await;
     assert_move_needs("'ctl weight b configured'").await;
 
-    admin.router.set_fitness(vec![(name("b"), Fitness::Unfit("no Jicofo".into()))], admin.clock.now());
+    admin.router.set_fitness(
+        vec![(name("b"), Fitness::Failing { why: "no Jicofo".into(), ends_calls: false, is_unverified: false })],
+        admin.clock.now(),
+    );
     assert_move_needs("'ctl status'").await;
 }
 
@@ -115,7 +118,9 @@ async fn previews_warn_if_no_shard_is_left() {
 async fn preview_refuses_an_evacuation_to_a_shard_without_meetings() {
     let admin = start().await;
     admin.post("/v1/shards/a/drain").await;
-    let unfit = ["b", "c"].map(|shard| (name(shard), Fitness::Unfit("no Jicofo".into())));
+    let unfit = ["b", "c"].map(|shard| {
+        (name(shard), Fitness::Failing { why: "no Jicofo".into(), ends_calls: false, is_unverified: false })
+    });
     admin.router.set_fitness(unfit.into(), admin.clock.now());
 
     let preview = admin.get("/v1/consequences?order=evacuate&shard=a").await.1;
