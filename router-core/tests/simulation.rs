@@ -108,11 +108,8 @@ fn random_seeds_uphold_invariants() {
 
 /// Seeds that always run, because they exposed a bug or were the only ones to detect a code mutation. Each is listed
 /// with the defect that it detects.
-const REGRESSION_SEEDS: [(u64, &str); 3] = [
-    (1_584, "the calls of an older release did not count on a shard that the majority could not reach"),
-    (4_289, "a proposal accepted from a replica that then died was not broadcast"),
-    (6_495, "a replica's protocol version was forgotten when it was declared down, so claims lacked preferences"),
-];
+const REGRESSION_SEEDS: [(u64, &str); 1] =
+    [(4_289, "a proposal accepted from a replica that then died was not broadcast")];
 
 #[test]
 fn regression_seeds_uphold_invariants() {

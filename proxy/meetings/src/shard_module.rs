@@ -342,7 +342,8 @@ mod tests {
 
         for (shard, generation) in [("a", 1), ("b", 2)] {
             let records = json!({"board@muc.test": {"generation": generation, "rules": shard, "state": "x"}});
-            let page = json!({"boot": "", "cursor": 0, "supported": {}, "records": records, "lookups": {}});
+            let page =
+                json!({"version": "", "boot": "", "cursor": 0, "supported": {}, "records": records, "lookups": {}});
             modules.exchange(&fixtures::name(shard), serde_json::from_value(page).unwrap()).for_each(drop);
         }
         assert!(modules.keeps_rules(room, "a") && !modules.keeps_rules(room, "b"));

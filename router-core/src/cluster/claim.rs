@@ -21,7 +21,7 @@ pub(super) use self::pending::{ClaimOptions, Claims};
 use self::pending::{MAX_PENDING_ROOMS, MAX_WAITERS, PendingRoom, Step, Waiter, attempt_timeout, confirm_timeout};
 use super::{
     ClaimOutcome, Cluster, ClusterEvent, ReplicaId, ReplicaState,
-    message::{ClaimRefusal, Message, PREFERENCE_VERSION},
+    message::{ClaimRefusal, Message},
     owner,
 };
 use crate::{
@@ -283,10 +283,9 @@ impl Cluster {
                 pending.step = Step::Claiming { replica, id };
                 pending.step_deadline = until;
 
-                let preference =
-                    pending.options.preference.clone().filter(|_| self.gossip.supports(replica, PREFERENCE_VERSION));
+                let preference = pending.options.preference.clone();
                 self.claims.set_timer(key, until);
-                self.send_urgent(replica, Message::Claim { id, key, lost: None, relayed, wish: preference });
+                self.send_urgent(replica, Message::Claim { id, key, relayed, wish: preference });
             }
             _ if joining => pending.step_deadline = pending.deadline,
             _ => self.decide(key, now),

@@ -60,7 +60,6 @@ impl Cluster {
 
         self.join.link_down(id);
         self.repair.link_down(id);
-        self.gossip.link_down(id);
 
         let chunks = self.snapshot_server.link_down(id, Table(&self.router, now));
         self.send_bulk(chunks);

@@ -201,9 +201,9 @@ pub(crate) mod seeds {
             Preference { shard: Some(name(2)), release: label("r42"), or_release: label("r41"), region: label("eu-1") };
         vec![
             Message::Status(status),
-            Message::Claim { id: 1, key, lost: Some(name(2)), relayed: true, wish: None },
-            Message::Claim { id: 2, key, lost: None, relayed: false, wish: None },
-            Message::Claim { id: 3, key, lost: None, relayed: false, wish: Some(preference) },
+            Message::Claim { id: 1, key, relayed: true, wish: None },
+            Message::Claim { id: 2, key, relayed: false, wish: None },
+            Message::Claim { id: 3, key, relayed: false, wish: Some(preference) },
             Message::Granted { id: 1, pin: pin(1) },
             Message::Refused { id: 1, why: ClaimRefusal::Awaited },
             Message::Propose { id: 1, key, pin: pin(1) },

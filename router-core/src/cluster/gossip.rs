@@ -9,10 +9,7 @@ use std::{
 
 use super::{
     Cluster, Lane, Output, ReplicaId,
-    message::{
-        CALLS_VERSION, FAILURE_REPORT_VERSION, IN_CALL, Message, PAGE_VERSION, PROTOCOL, ShardOverride, ShardReport,
-        Status, WEIGHTS_VERSION,
-    },
+    message::{IN_CALL, Message, PROTOCOL, ShardOverride, ShardReport, Status},
 };
 use crate::{
     pin::Pin,
@@ -49,8 +46,6 @@ pub(super) struct GossipState {
     next_group: u8,
     next_scan: Timestamp,
     reports: BTreeMap<ReplicaId, Vec<ShardReport>>,
-    /// Latest protocol version of each connected replica.
-    protocols: BTreeMap<ReplicaId, u16>,
     /// The votes last passed to the registry, and the number of ready replicas.
     votes: (Vec<(ShardName, Votes)>, u32),
     /// This replica's tunnel count per shard.
@@ -68,7 +63,6 @@ impl GossipState {
             next_group: 0,
             next_scan: now,
             reports: BTreeMap::new(),
-            protocols: BTreeMap::new(),
             votes: (Vec::new(), 1),
             tunnels: BTreeMap::new(),
         }
@@ -77,23 +71,6 @@ impl GossipState {
     /// Discards a replica's shard reports.
     pub(super) fn forget(&mut self, replica: ReplicaId) {
         self.reports.remove(&replica);
-    }
-
-    /// Forgets a disconnected replica's protocol version, which that replica reports again on its next connection.
-    /// The version is not forgotten earlier, when the replica is declared down, because such a replica can rejoin over
-    /// a connection that never closed.
-    pub(super) fn link_down(&mut self, replica: ReplicaId) {
-        self.protocols.remove(&replica);
-    }
-
-    /// Returns whether a replica supports a protocol version, according to the status that it sends first on each
-    /// connection.
-    pub(super) fn supports(&self, replica: ReplicaId, version: u16) -> bool {
-        self.protocols.get(&replica).is_some_and(|newest| *newest >= version)
-    }
-
-    pub(super) fn reports_down(&self, replica: ReplicaId, shard: &ShardName) -> bool {
-        self.reports.get(&replica).into_iter().flatten().any(|report| report.down && report.shard == *shard)
     }
 
     pub(super) fn set_tunnel_counts(&mut self, tunnels: Vec<(ShardName, u32)>) {
@@ -120,19 +97,13 @@ impl Cluster {
 
     /// Broadcasts which shard served a room's page.
     pub(super) fn page_loaded(&mut self, key: RoomKey, shard: &ShardName) {
-        self.broadcast_if_supported(PAGE_VERSION, &Message::Page { key, shard: shard.clone() });
+        self.broadcast(Lane::Urgent, &Message::Page { key, shard: shard.clone() });
     }
 
     /// Asks the other replicas to check a shard's health immediately. Replicas without participants on the shard would
     /// otherwise vote seconds later, and marking it down needs a majority.
     pub(super) fn broadcast_failure_report(&mut self, shard: ShardName) {
-        self.broadcast_if_supported(FAILURE_REPORT_VERSION, &Message::Doubt(shard));
-    }
-
-    /// Sends a message to all connected replicas that support `version`.
-    fn broadcast_if_supported(&mut self, version: u16, message: &Message) {
-        let recipients = self.members.linked().filter(|(id, _)| self.gossip.supports(*id, version));
-        self.out.extend(recipients.map(|(to, _)| Output::Send { to, lane: Lane::Urgent, message: message.clone() }));
+        self.broadcast(Lane::Urgent, &Message::Doubt(shard));
     }
 
     /// Merges pins received from another replica.
@@ -214,16 +185,15 @@ impl Cluster {
 
         for part in calls.chunks(USES_PER_MESSAGE) {
             let uses = part.iter().map(|&(key, epoch)| (key, epoch, IN_CALL)).collect();
-            self.broadcast_if_supported(CALLS_VERSION, &Message::Seen(uses));
+            self.broadcast(Lane::Urgent, &Message::Seen(uses));
         }
     }
 
     /// Handles a status message from another replica.
     pub(super) fn on_status(&mut self, from: ReplicaId, status: Status, now: Timestamp) {
-        let Status { protocol, state, shards, orders } = status;
+        let Status { state, shards, orders, .. } = status;
         self.track_calls(from, &shards, now);
         self.gossip.reports.insert(from, shards);
-        self.gossip.protocols.insert(from, protocol);
 
         self.apply_overrides(orders, now);
         let effects = self.members.status(from, state);
@@ -304,7 +274,7 @@ impl Cluster {
         if !weighted.is_empty() {
             // Send the weight overrides before the status, which contains the same overrides without their weights.
             // Otherwise the receiver would briefly apply the overrides without weights.
-            self.broadcast_if_supported(WEIGHTS_VERSION, &Message::Weights(weighted));
+            self.broadcast(Lane::Urgent, &Message::Weights(weighted));
         }
 
         let status = Message::Status(self.own_status(now));

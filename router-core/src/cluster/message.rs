@@ -9,28 +9,9 @@ use crate::{
     cluster::ReplicaState, pin::Pin, preference::Preference, room::RoomKey, shard::ShardName, time::Timestamp,
 };
 
-/// Latest protocol version. Every release also supports all earlier versions.
-///
-/// - Version 2 adds placement preferences to claims.
-/// - Version 3 adds the shard that served a room's page, and weight overrides.
-/// - Version 4 adds reports of failed health checks.
-/// - Version 5 adds ACME challenges. They have the type byte 128, and the proxy handles them without this crate.
-/// - Version 6 adds interrupted XMPP sessions. They have the type byte 129, and the proxy handles them too. It
-///   also adds reports of calls in [`Message::Seen`], and counts of zero in [`Message::Census`].
+/// The protocol version. A release that increases it must also support the version of the last release.
 pub const PROTOCOL: u16 = 6;
 
-/// First protocol version with preferences in claims. Older replicas get the claim without one and may choose any
-/// shard.
-pub(super) const PREFERENCE_VERSION: u16 = 2;
-/// First protocol version with [`Message::Page`].
-pub(super) const PAGE_VERSION: u16 = 3;
-/// First protocol version with [`Message::Weights`].
-pub(super) const WEIGHTS_VERSION: u16 = 3;
-/// First protocol version with [`Message::Doubt`].
-pub(super) const FAILURE_REPORT_VERSION: u16 = 4;
-/// First protocol version in which replicas report their calls with `IN_CALL`, and in which their tunnel counts for a
-/// conflict include zeros and exclude failed shards.
-pub(super) const CALLS_VERSION: u16 = 6;
 /// Special value for the time of last use in [`Message::Seen`], which means that the room has a call in progress. It is
 /// the latest time that can be encoded.
 pub(super) const IN_CALL: Timestamp = Timestamp((1 << 48) - 1);
@@ -48,13 +29,10 @@ pub enum Message {
         id: u32,
         /// The room.
         key: RoomKey,
-        /// Reserved field, which is sent as `None` and ignored on receipt. It cannot be removed, because it is part of
-        /// the wire format and of the released API.
-        lost: Option<ShardName>,
         /// The claim is forwarded for another replica. The receiver must place the room and not forward the claim
         /// again.
         relayed: bool,
-        /// The request's placement preference. Requires protocol version 2.
+        /// The request's placement preference.
         wish: Option<Preference>,
     },
     /// Successful response to a claim.
@@ -132,17 +110,16 @@ pub enum Message {
     },
     /// The sender is leaving the cluster gracefully.
     Goodbye,
-    /// Reports which shard served the page of an unpinned room. Requires protocol version 3.
+    /// Reports which shard served the page of an unpinned room.
     Page {
         /// The room.
         key: RoomKey,
         /// The shard that served the page.
         shard: ShardName,
     },
-    /// Operator overrides that set a weight, which [`Status`] cannot encode. Requires protocol version 3.
+    /// Operator overrides that set a weight, which [`Status`] cannot encode.
     Weights(Vec<ShardOverride>),
-    /// A shard failed one of the sender's health checks, so the other replicas' votes will soon be needed. Requires
-    /// protocol version 4.
+    /// A shard failed one of the sender's health checks, so the other replicas' votes will soon be needed.
     Doubt(ShardName),
 }
 

@@ -115,6 +115,7 @@ mod tests {
     };
 
     const NOW: Timestamp = Timestamp(1);
+    const LATER: Timestamp = Timestamp(60_000);
 
     fn name(text: &str) -> ShardName {
         ShardName::new(text).unwrap()
@@ -129,13 +130,25 @@ mod tests {
         registry
     }
 
+    fn failing(ends_calls: bool) -> Fitness {
+        Fitness::Failing { why: "x".into(), ends_calls, is_unverified: false }
+    }
+
+    /// Sets the fitness of both shards. If `a` has a fault that ends calls, its rooms' time to wait passes too.
+    fn set(registry: &mut Registry, a: &Fitness, b: &Fitness) {
+        registry.set_fitness(vec![(name("a"), a.clone()), (name("b"), b.clone())], NOW);
+        if *a == failing(true) {
+            registry.handle(ShardInput::Tick, LATER);
+        }
+    }
+
     fn states(registry: &Registry) -> Vec<ShardState> {
         registry.view().iter().map(|shard| shard.state).collect()
     }
 
     #[test]
     fn shard_yields_only_to_one_in_a_better_condition_and_an_exposed_shard_always() {
-        let [unfit, broken, exposed] = [Fitness::Unfit, Fitness::Broken, Fitness::Exposed].map(|kind| kind("x".into()));
+        let [unfit, broken, exposed] = [failing(false), failing(true), Fitness::Exposed("x".into())];
         let [suspect, slow] = [Fitness::Suspect, Fitness::Slow].map(|kind| kind("x".into()));
 
         for (a, b, expected, without_b) in [
@@ -154,10 +167,10 @@ mod tests {
             (&broken, &slow, [Down, Ready], Ready),
         ] {
             let mut registry = registry(Fitness::Fit);
-            registry.set_fitness(vec![(name("a"), a.clone()), (name("b"), b.clone())], NOW);
+            set(&mut registry, a, b);
             assert_eq!(states(&registry), expected, "{a:?}, {b:?}");
 
-            registry.handle(ShardInput::Operator { shard: name("b"), state: Some(Draining) }, NOW);
+            registry.handle(ShardInput::Operator { shard: name("b"), state: Some(Draining) }, LATER);
             assert_eq!(states(&registry)[0], without_b, "{a:?}, {b:?}");
         }
     }
@@ -165,11 +178,11 @@ mod tests {
     #[test]
     fn rooms_of_a_broken_shard_stay_until_most_replicas_agree() {
         let mut registry = registry(Fitness::Fit);
-        registry.set_fitness(vec![(name("a"), Fitness::Broken("x".into()))], NOW);
+        set(&mut registry, &failing(true), &Fitness::Fit);
 
         for (down, expected) in [(1, Draining), (2, Down)] {
             registry
-                .handle(ShardInput::Voted { votes: vec![(name("a"), Votes { down, voters: 2 })], replicas: 2 }, NOW);
+                .handle(ShardInput::Voted { votes: vec![(name("a"), Votes { down, voters: 2 })], replicas: 2 }, LATER);
             assert_eq!(states(&registry)[0], expected);
         }
     }
@@ -177,14 +190,13 @@ mod tests {
     #[test]
     fn shard_that_may_be_too_open_yields_to_one_that_another_replica_can_use() {
         let mut registry = registry(Fitness::Fit);
-        let shards = vec![(name("a"), Fitness::Broken("x".into())), (name("b"), Fitness::Suspect("x".into()))];
-        registry.set_fitness(shards, NOW);
+        set(&mut registry, &failing(true), &Fitness::Suspect("x".into()));
 
         // This replica's vote is counted. The other replica then agrees, and finally disappears.
         for (down, voters, expected) in
             [(0, 2, [Draining, Ready]), (1, 2, [Ready, Draining]), (2, 2, [Down, Ready]), (1, 1, [Down, Ready])]
         {
-            registry.handle(ShardInput::Voted { votes: vec![(name("a"), Votes { down, voters })], replicas: 2 }, NOW);
+            registry.handle(ShardInput::Voted { votes: vec![(name("a"), Votes { down, voters })], replicas: 2 }, LATER);
             assert_eq!(states(&registry), expected, "{down} of {voters}");
         }
     }
@@ -199,7 +211,8 @@ mod tests {
                 .handle(ShardInput::Probed { shard: name("a"), probe: ProbeKind::Tcp, result: Err("x".into()) }, NOW);
         }
 
-        registry.handle(ShardInput::Voted { votes: vec![(name("a"), Votes { down: 1, voters: 2 })], replicas: 2 }, NOW);
+        registry
+            .handle(ShardInput::Voted { votes: vec![(name("a"), Votes { down: 1, voters: 2 })], replicas: 2 }, LATER);
         assert_eq!(states(&registry), [Draining, Draining]);
     }
 

@@ -125,7 +125,10 @@ mod tests {
     fn stricter_shard_counts_while_it_fails_but_not_once_it_is_withdrawn() {
         let mut registry = registry(Open, [Open; 2], [NoGuests; 2]);
         registry.set_last_resort(true);
-        registry.set_fitness(vec![(name("b"), Fitness::Broken("no Jicofo".into()))], NOW);
+        registry.set_fitness(
+            vec![(name("b"), Fitness::Failing { why: "no Jicofo".into(), ends_calls: true, is_unverified: false })],
+            NOW,
+        );
         assert_eq!(states(&registry), [Draining, Ready]);
 
         for _ in 0..10 {

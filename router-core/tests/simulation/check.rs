@@ -106,7 +106,7 @@ impl World {
     /// Checks that a new room's shard satisfies the preference of one of its requests, whichever replica placed it.
     fn check_preferences(&mut self, room: usize, shard: usize) {
         let shards_fail = matches!(self.plan.class, Class::Shards | Class::Chaos | Class::Calls | Class::Load);
-        if !self.plan.has_preferences() || self.plan.old_host().is_some() || shards_fail {
+        if !self.plan.has_preferences() || shards_fail {
             return;
         }
         let all = 0..self.plan.shards;

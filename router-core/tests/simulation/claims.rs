@@ -196,7 +196,7 @@ fn lower_ranked_replica_yields_on_mutual_proposals() {
         let (mut cluster, room) = (TestCluster::with_replicas(3), room());
         cluster.input(0, Input::Wanted { key: room, ticket: 1, wish: None });
         let third = cluster.replicas[2].node.id;
-        let message = Message::Claim { id: 99, key: room, lost: None, relayed: true, wish: None };
+        let message = Message::Claim { id: 99, key: room, relayed: true, wish: None };
         cluster.input(1, Input::Received { from: third, message });
         assert_eq!(
             cluster.in_flight.iter().filter(|(.., message)| is_proposal(message)).count(),
@@ -239,7 +239,7 @@ fn deferred_proposal_is_refused_by_a_replica_with_a_full_table() {
     let (mut cluster, room) = (TestCluster::with_replicas(3), room());
     let from = cluster.replicas[2].node.id;
     let pin = cluster.replicas[2].router.choose(room, cluster.now, None).expect("a shard accepts the room");
-    let claim = Message::Claim { id: 98, key: room, lost: None, relayed: true, wish: None };
+    let claim = Message::Claim { id: 98, key: room, relayed: true, wish: None };
     for message in [claim, Message::Propose { id: 99, key: room, pin }] {
         cluster.input(0, Input::Received { from, message });
     }
@@ -289,13 +289,10 @@ fn departed_replica_places_no_rooms() {
     assert_eq!((cluster.pin(0, room), cluster.completed.len()), (None, 0));
 }
 
-/// An older replica would close the connection on a message that it cannot decode.
 #[test]
-fn failure_report_is_sent_only_to_replicas_that_support_it() {
-    let mut cluster = TestCluster::with_replicas(3);
-    let old = Status { protocol: 3, state: ReplicaState::Ready, shards: Vec::new(), orders: Vec::new() };
-    let (reporter, from) = (cluster.replicas[0].node.id, cluster.replicas[2].node.id);
-    cluster.input(0, Input::Received { from, message: Message::Status(old) });
+fn failure_report_makes_the_other_replicas_check_the_shard() {
+    let mut cluster = TestCluster::with_replicas(2);
+    let reporter = cluster.replicas[0].node.id;
     cluster.input(0, Input::Doubted(shard_name(1)));
     let message = Message::Doubt(shard_name(1));
     assert_eq!(cluster.in_flight, [(0, 1, message.clone())]);
@@ -331,22 +328,14 @@ fn request_with(
     (pin.shard, claim.expect("the owner received a claim"))
 }
 
-/// The owner places the room, but only the claiming replica knows the preference. An owner with protocol version 1 gets
-/// a claim without the preference and may choose any shard.
+/// The owner places the room, but only the claiming replica knows the preference.
 #[test]
 fn owner_honours_preference_in_claim() {
     let room = room();
-    let (usual, _) = request_with(&mut TestCluster::with_replicas(3), room, None);
     for shard in &[0, 1, 2].map(shard_name) {
         let (pinned, claimed_preference) =
             request_with(&mut TestCluster::with_replicas(3), room, preference_for(shard));
         assert_eq!((&pinned, claimed_preference), (shard, preference_for(shard)));
-
-        let mut cluster = TestCluster::with_replicas(3);
-        let (owner, state) = (cluster.replicas[0].node.id, ReplicaState::Ready);
-        let old = Message::Status(Status { protocol: 1, state, shards: Vec::new(), orders: Vec::new() });
-        cluster.input(2, Input::Received { from: owner, message: old });
-        assert_eq!(request_with(&mut cluster, room, preference_for(shard)), (usual.clone(), None));
     }
 }
 

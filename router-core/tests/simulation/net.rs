@@ -163,14 +163,7 @@ impl World {
         if lane == Lane::Urgent && !self.net.full.is_empty() && self.net.full.contains(&(from, to)) {
             return;
         }
-        let old = |slot: Slot| self.plan.old_host() == Some(self.replicas[slot].host);
-        let bytes = match message {
-            Message::Claim { wish: Some(_), .. } if old(to) => {
-                return self.fail(&format!("replica {from} sent replica {to} an unsupported message: {message:?}"));
-            }
-            Message::Status(status) if old(from) => Message::Status(Status { protocol: 1, ..status.clone() }).encode(),
-            _ => message.encode(),
-        };
+        let bytes = message.encode();
         self.count("messages");
         self.replicas[from].bytes[0] += bytes.len() as u64;
         self.replicas[to].bytes[1] += bytes.len() as u64;

@@ -85,15 +85,10 @@ impl Plan {
         self.seed.is_multiple_of(3)
     }
 
-    /// Returns the host, if any, whose replica uses protocol version 1 and so does not support preferences.
-    pub(crate) fn old_host(&self) -> Option<Host> {
-        self.seed.is_multiple_of(6).then(|| usize::try_from(self.seed / 6).unwrap_or(0) % self.hosts)
-    }
-
     /// Returns the preference of a request for `room` through `host`.
     pub(crate) fn preference(&self, room: usize, host: Host) -> Option<Preference> {
         let preference = Preference { release: label("r", room), region: label("z", host), ..Preference::default() };
-        (self.has_preferences() && self.old_host() != Some(host)).then_some(preference)
+        self.has_preferences().then_some(preference)
     }
 
     /// Returns a shard's release and region, which are assigned round-robin.

@@ -34,8 +34,8 @@ impl Attendance {
 }
 
 impl Modules {
-    /// Returns the meetings of each shard whose module is connected. Modules before 0.3.0 list no sessions, so their
-    /// shards are left out while they have meetings.
+    /// Returns the meetings of each shard whose module is connected. A shard is left out if one of its records
+    /// lacks the attendance.
     pub fn attendance(&self) -> HashMap<ShardName, Vec<Attendance>> {
         let store = self.store.lock();
         let mut shards: HashMap<_, _> = store.connected().map(|shard| (shard.clone(), Vec::new())).collect();

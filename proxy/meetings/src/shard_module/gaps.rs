@@ -77,7 +77,7 @@ impl Modules {
 
         let has_complete_pins = |peer: &Member| match reports.of(peer.node.id) {
             Some(report) => report.condition.has_complete_pins,
-            // A peer of an earlier release sends no reports, so its pins count as complete once it has run long enough.
+            // The pins of a peer without a report count as complete once it has run long enough.
             None => now.since(peer.node.started) >= RETRY_WINDOW,
         };
 

@@ -79,7 +79,7 @@ mod tests {
         fn look_up(&self, shard: &str) -> Answer {
             let record = json!({"generation": 1, "rules": "locked", "occupied": true, "state": "x"});
             let records = if shard == "a" { json!({self.jid: record}) } else { json!({}) };
-            let page = json!({"boot": "", "cursor": 0, "supported": {}, "records": records, "lookups": {self.jid: ""}});
+            let page = json!({"version": "", "boot": "", "cursor": 0, "supported": {}, "records": records, "lookups": {self.jid: ""}});
 
             self.modules.exchange(&name(shard), serde_json::from_value(page).unwrap()).next().unwrap().1
         }

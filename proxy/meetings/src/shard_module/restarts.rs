@@ -67,8 +67,7 @@ mod tests {
         let modules = Modules::new(&Arc::new(fixtures::routing(&["a"])));
         let receive = |boot: &str, jicofo: bool, bridges: Value| {
             let health = json!({"jicofo": jicofo, "bridges": bridges});
-            let page =
-                json!({"boot": boot, "cursor": 0, "supported": {}, "records": {}, "lookups": {}, "health": health});
+            let page = json!({"version": "", "boot": boot, "cursor": 0, "supported": {}, "records": {}, "lookups": {}, "health": health});
             modules.exchange(&name("a"), serde_json::from_value(page).unwrap()).for_each(drop);
             modules.report(&name("a")).unwrap().operational_since
         };

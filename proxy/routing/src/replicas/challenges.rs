@@ -22,8 +22,6 @@ use super::{
     mesh::{MeshEvent, MeshHandle},
 };
 
-/// First version of the mesh protocol that supports challenge messages.
-const VERSION: u16 = 5;
 /// First byte of a mesh frame that carries a challenge message. The rest of the frame is a [`Message`] as JSON.
 const FRAME_TYPE: u8 = 128;
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
@@ -134,10 +132,8 @@ fn has_joined(cluster: &ClusterHandle) -> bool {
     cluster.view().members.iter().any(|member| member.own && member.state != ReplicaState::Joining)
 }
 
-/// Returns the linked replicas whose protocol version supports challenge messages. An older replica would close its
-/// link on receiving one.
 fn peers(mesh: &MeshHandle) -> impl Iterator<Item = ReplicaId> {
-    mesh.links().into_iter().filter(|link| link.version >= VERSION).map(|link| link.node.id)
+    mesh.links().into_iter().map(|link| link.node.id)
 }
 
 /// Queues a message for a replica, and ignores a failure. A lost offer or reply makes the offering replica time out,

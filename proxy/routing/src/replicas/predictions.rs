@@ -1,6 +1,6 @@
 //! Requests the other replicas' parts of a prediction, and responds to their requests.
 //!
-//! The messages have the frame type of status reports, because earlier releases skip a report that they cannot read.
+//! The messages have the frame type of status reports, because a replica skips a report that it cannot read.
 
 use std::{collections::HashMap, sync::Arc, time::Duration};
 
@@ -14,7 +14,7 @@ use tokio::{sync::oneshot, time::timeout};
 use super::{
     ClusterHandle, ClusterParts,
     mesh::{LinkInfo, MeshEvent, MeshHandle},
-    reports::{FRAME_TYPE, VERSION},
+    reports::FRAME_TYPE,
 };
 
 const RESPONSE_TIMEOUT: Duration = Duration::from_millis(800);
@@ -51,10 +51,6 @@ impl ClusterHandle {
 
 impl Predictions {
     async fn request(&self, mesh: &MeshHandle, link: LinkInfo, scenario: &Scenario) -> Option<Prediction> {
-        if link.version < VERSION {
-            return None;
-        }
-
         let id = rand::random();
         let (sender, response) = oneshot::channel();
         self.0.lock().insert(id, sender);

@@ -20,8 +20,6 @@ use serde::{Deserialize, Serialize};
 
 use super::mesh::{MeshEvent, MeshHandle};
 
-/// First version of the mesh protocol that supports status reports.
-pub(super) const VERSION: u16 = 6;
 /// First byte of a mesh frame that carries a status report. The rest of the frame is the report as JSON.
 pub(super) const FRAME_TYPE: u8 = 130;
 /// Age at which a peer's report no longer shows that the peer can serve clients. Replicas report once per second.
@@ -165,7 +163,7 @@ impl Reports {
         }
 
         let evacuating = state.evacuating.clone();
-        for peer in mesh.links().iter().filter(|link| link.version >= VERSION).map(|link| link.node.id) {
+        for peer in mesh.links().iter().map(|link| link.node.id) {
             let send = |setup, bindings| {
                 let report = Report { time_ms: now.0, condition, setup, evacuating: evacuating.clone(), bindings };
                 if let Ok(json) = serde_json::to_vec(&report) {

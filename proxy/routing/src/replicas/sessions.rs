@@ -21,8 +21,6 @@ use tokio::sync::mpsc;
 
 use super::{ClusterHandle, mesh::MeshEvent};
 
-/// First version of the mesh protocol that supports sharing session states.
-const VERSION: u16 = 6;
 /// First byte of a mesh frame that carries a session's state. It is followed by the `Index` and the encrypted state.
 const FRAME_TYPE: u8 = 129;
 /// Time for which a session's state is kept. It equals the time for which Jitsi's Prosody keeps an interrupted session.
@@ -143,7 +141,7 @@ impl SuspendedSessions {
 
         if let Some(mesh) = cluster.and_then(ClusterHandle::mesh) {
             let frame = Bytes::from([&[FRAME_TYPE][..], &session.index, &session.sealed].concat());
-            for link in mesh.links().iter().filter(|link| link.version >= VERSION) {
+            for link in &mesh.links() {
                 // Use the urgent lane. When a shard fails, all its sessions are interrupted at once, and their states
                 // would overflow the smaller bulk lane.
                 let _ = mesh.send(link.node.id, Lane::Urgent, frame.clone());

@@ -1,6 +1,6 @@
 //! Exchanges the replicas' findings, so that each replica can show the problems of the whole site.
 //!
-//! The messages have the frame type of status reports, because earlier releases skip a report that they cannot read.
+//! The messages have the frame type of status reports, because a replica skips a report that it cannot read.
 
 use std::{
     collections::HashMap,
@@ -13,11 +13,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use tokio::sync::Notify;
 
-use super::{
-    ClusterHandle,
-    mesh::MeshEvent,
-    reports::{FRAME_TYPE, VERSION},
-};
+use super::{ClusterHandle, mesh::MeshEvent, reports::FRAME_TYPE};
 
 /// Age at which a replica's status is discarded. Replicas send theirs once per second.
 const STATUS_TTL: Duration = Duration::from_secs(10);
@@ -80,7 +76,7 @@ impl ClusterHandle {
         let (Some(mesh), Ok(json)) = (self.mesh(), serde_json::to_vec(message)) else { return };
         let frame = bytes::Bytes::from([&[FRAME_TYPE], &json[..]].concat());
 
-        for link in mesh.links().iter().filter(|link| link.version >= VERSION) {
+        for link in &mesh.links() {
             let _ = mesh.send(link.node.id, Lane::Urgent, frame.clone());
         }
     }

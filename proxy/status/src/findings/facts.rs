@@ -284,7 +284,7 @@ impl ShardFacts<'_> {
 
 pub(crate) struct ReplicaFacts {
     pub(crate) own: Setup,
-    /// The other replicas with their reports. Replicas that run an earlier release send no report.
+    /// The other replicas with their reports.
     pub(crate) peers: Vec<(SocketAddr, Option<PeerReport>)>,
     pub(crate) unreachable: BTreeMap<SocketAddr, Outcome>,
     /// Whether this process has ever had a link to another replica.

@@ -4,10 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::{CONFLICT_TTL, PINS_PER_MESSAGE};
 use crate::{
-    cluster::{
-        Cluster, Lane, ReplicaId,
-        message::{CALLS_VERSION, Message},
-    },
+    cluster::{Cluster, Lane, ReplicaId, message::Message},
     pin::Pin,
     room::RoomKey,
     shard::{ShardId, ShardName},
@@ -43,10 +40,6 @@ impl Cluster {
         now: Timestamp,
     ) {
         for (key, shard, tunnels) in counts {
-            // A replica of an earlier release also counts its tunnels to failed shards, so treat such a count as zero.
-            let has_failed = !self.gossip.supports(from, CALLS_VERSION) && self.gossip.reports_down(from, &shard);
-            let tunnels = if has_failed { 0 } else { tunnels };
-
             let is_elsewhere = tunnels > 0 && self.router.get(key, now).is_some_and(|(pin, ..)| pin.shard != shard);
             if self.conflicts.rooms.get(&key).is_none_or(|conflict| !conflict.is_open && is_elsewhere) {
                 self.start_conflict(key, now);
@@ -114,10 +107,9 @@ impl Cluster {
         }
     }
 
-    /// Returns whether all connected replicas have sent their tunnel counts. Replicas of earlier releases are not
-    /// waited for, because they send nothing if their count is zero.
+    /// Returns whether all connected replicas have sent their tunnel counts.
     pub(super) fn is_complete(&self, census: &Census) -> bool {
-        self.members.linked().all(|(id, _)| census.counted.contains(&id) || !self.gossip.supports(id, CALLS_VERSION))
+        self.members.linked().all(|(id, _)| census.counted.contains(&id))
     }
 
     /// Returns the shard that has the most of the room's tunnels, if it has more of them than the shard of `pin`.

@@ -57,12 +57,13 @@ impl Message {
                 writer.u8(2);
                 writer.status(status);
             }
-            Self::Claim { id, key, lost, relayed, wish: preference } => {
+            Self::Claim { id, key, relayed, wish: preference } => {
                 writer.u8(if preference.is_some() { 20 } else { 3 });
                 writer.u32(*id);
                 writer.key(*key);
                 writer.u8(u8::from(*relayed));
-                writer.option(lost.as_ref(), Writer::name);
+                // An optional shard name, which is reserved.
+                writer.option(None, Writer::name);
                 if let Some(preference) = preference {
                     writer.preference(preference);
                 }
@@ -171,9 +172,9 @@ impl Message {
                 let id = reader.u32()?;
                 let key = reader.key()?;
                 let relayed = reader.bool("relayed")?;
-                let lost = reader.option(Reader::name)?;
+                reader.option(Reader::name)?;
                 let preference = if kind == 20 { Some(reader.preference()?) } else { None };
-                Self::Claim { id, key, relayed, lost, wish: preference }
+                Self::Claim { id, key, relayed, wish: preference }
             }
             4 => Self::Granted { id: reader.u32()?, pin: reader.pin()? },
             5 => Self::Refused { id: reader.u32()?, why: reader.claim_refusal()? },

@@ -52,7 +52,7 @@ impl MeshConfig {
             servers: cluster.servers.clone(),
             keys: Keys::load(cluster)?,
             room_key,
-            versions: 1..=PROTOCOL,
+            versions: PROTOCOL..=PROTOCOL,
             lanes: LaneBounds::default(),
             limits: Limits::default(),
         })
