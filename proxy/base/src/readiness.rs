@@ -87,11 +87,6 @@ impl Readiness {
         self.with(|reasons| reasons.draining = true);
     }
 
-    /// Alias of `set_draining`, kept because earlier releases exported this name.
-    pub fn draining(&self) {
-        self.set_draining();
-    }
-
     /// Checks whether the process is ready.
     ///
     /// # Errors

@@ -16,11 +16,8 @@ mod top;
 
 use std::{io::Write, process::ExitCode};
 
+use self::client::{Client, CtlError, Target};
 pub(crate) use self::{args::Ctl, connection::Connection};
-use self::{
-    client::{Client, CtlError, Target},
-    connection::Prefer,
-};
 
 /// The proxy rejected the request: the room or shard does not exist, or the shard accepts no rooms.
 const EXIT_REFUSED: u8 = 1;
@@ -32,7 +29,7 @@ const EXIT_NOPERM: u8 = 77;
 /// Executes one `ctl` command and returns its exit code.
 pub(crate) fn run(args: Ctl, out: &mut impl Write, err: &mut impl Write) -> ExitCode {
     let args = args.resolve_short_option();
-    let target = args.connection.target(Prefer::DefaultAddress);
+    let target = args.connection.target();
 
     with_client(target, err, async |client, err| {
         let is_change = args.command.is_change();
@@ -44,7 +41,7 @@ pub(crate) fn run(args: Ctl, out: &mut impl Write, err: &mut impl Write) -> Exit
 
 /// Executes `reload` and returns its exit code.
 pub(crate) fn reload(connection: &Connection, out: &mut impl Write, err: &mut impl Write) -> ExitCode {
-    with_client(connection.target(Prefer::File), err, async |client, err| commands::reload(client, out, err).await)
+    with_client(connection.target(), err, async |client, err| commands::reload(client, out, err).await)
 }
 
 /// Runs `command`, prints its error and returns the exit code.
