@@ -34,7 +34,6 @@ pub use crate::{
             balancer::{balanced_port, balancer_name, balancer_port},
             exposure::{advertised_port, service as bridge_service},
             routed::{turn_bridges, udp_bridges},
-            stop_hook::with_existing as with_existing_stop_hook,
             stress::packet_capacity,
         },
         media_router::objects::routed_bridges,

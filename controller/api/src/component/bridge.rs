@@ -52,9 +52,8 @@ pub struct BridgeSpec {
     #[schemars(schema_with = "optional_strings")]
     pub stun_servers: Option<Vec<String>>,
 
-    /// Adds the preStop hook to a bridge DaemonSet that was created without one. Adding the hook restarts the
-    /// DaemonSet's bridges. New shards do not need this field, because their bridges always wait for calls to end when
-    /// their pods are deleted or evicted. Defaults to false.
+    /// Has no effect, because bridges always wait for calls to end when their pods are deleted or evicted. Defaults to
+    /// false.
     #[serde(default, skip_serializing_if = "schema::is_false")]
     pub graceful_shutdown: bool,
 

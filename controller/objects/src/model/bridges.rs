@@ -60,9 +60,6 @@ pub struct BridgesModel {
     pub shared: bool,
     /// Maximum time that a draining bridge may keep its conferences.
     pub deadline: Duration,
-    /// Equal to `deadline` if the spec requests the preStop hook, with `gracefulShutdown` or the autoscaled strategy.
-    /// If `None`, bridges still get the hook, except in an existing DaemonSet that lacks it.
-    pub graceful: Option<Duration>,
 }
 
 /// Desired state of the media routers.
@@ -134,7 +131,6 @@ impl Default for BridgesModel {
             move_endpoints: MoveEndpoints::default(),
             shared: false,
             deadline: Duration::ZERO,
-            graceful: None,
         }
     }
 }

@@ -59,7 +59,7 @@ fn defaults_are_resolved() {
     let shard = model.sample;
     assert_eq!(shard.jicofo.image, "ghcr.io/jitsi/jicofo:stable-11509-1");
     assert_eq!(shard.bridges.strategy, Strategy::Static { replicas: 1 });
-    assert_eq!((shard.bridges.port, shard.bridges.graceful), (10_000, None));
+    assert_eq!(shard.bridges.port, 10_000);
     assert_eq!(shard.secret, "meet-0-secrets");
     assert!(shard.recorders.is_none() && shard.network.is_some());
     assert_eq!(shard.timezone, "UTC");
@@ -114,7 +114,7 @@ fn shard_inherits_the_settings_of_its_jitsi() {
     let model = shard(&one, &Defaults::default(), None).unwrap();
     assert_eq!((model.name.as_str(), model.region.as_str(), model.jitsi.as_deref()), ("meet-4", "us", Some("meet")));
     assert_eq!(model.drain_deadline.as_secs(), 3600);
-    assert_eq!(model.bridges.graceful.map(|time| time.as_secs()), Some(14_400));
+    assert_eq!(model.bridges.deadline.as_secs(), 14_400);
 }
 
 #[test]

@@ -36,33 +36,3 @@ async fn shard_keeps_its_rooms_and_gets_no_new_ones_while_its_only_bridge_termin
     kit.wait_for_phase(shard, Phase::Ready).await;
     assert_eq!(kit.interrupted(), Vec::<String>::new());
 }
-
-#[tokio::test(start_paused = true)]
-async fn daemon_set_without_a_hook_gets_one_only_when_its_pods_restart_anyway() {
-    let fixture = ShardFixture::start(json!({"jvb": {"strategy": {"type": "daemonset"}}})).await;
-    let model = validate::shard(&fixture.shard().await, &Defaults::default(), None).unwrap();
-    let secrets = build::Secrets::generate(&mut StdRng::seed_from_u64(1));
-    let kinds = build::Kinds::default();
-    let input = build::ShardInput { model: &model, secrets: &secrets, state: None, in_use: true, running: None, kinds };
-    let Some(Object::DaemonSet(mut released)) = build::shard(input).bridges else { panic!("no DaemonSet") };
-    let pod = released.spec.as_mut().unwrap().template.spec.as_mut().unwrap();
-    (pod.termination_grace_period_seconds, pod.containers[0].lifecycle) = (None, None);
-    let released = controller_kubernetes::apply::stamped(&released.into());
-    let api = fixture.namespaced::<DaemonSet>();
-    api.patch("alone-jvb", &PatchParams::apply(controller_kubernetes::apply::MANAGER), &Patch::Apply(&released))
-        .await
-        .unwrap();
-
-    let _controller = fixture.run("one").await;
-    fixture.wait_for_phase("alone", Phase::Ready).await;
-    let kept = api.get("alone-jvb").await.unwrap().metadata;
-    assert_eq!(kept.generation, Some(1));
-    assert_eq!(kept.annotations.unwrap()[CHECKSUM], released["metadata"]["annotations"][CHECKSUM]);
-
-    fixture.patch_jvb(json!({"image": "registry.example.org/jvb:2"})).await;
-    fixture
-        .eventually("the pods have the hook", async || {
-            api.get("alone-jvb").await.unwrap().spec?.template.spec?.containers.remove(0).lifecycle
-        })
-        .await;
-}

@@ -41,30 +41,14 @@ async fn controller_works_without_permission_to_read_nodes() {
     fixture.assert_settled_cleanly(&[]).await;
 }
 
-/// A bridge Deployment that an earlier controller version created is deleted once the replacement bridge is active.
 #[tokio::test(start_paused = true)]
-async fn legacy_bridge_deployment_is_deleted_once_replaced() {
-    let fixture = ShardFixture::start(json!({"paused": true, "jvb": {"strategy": {"replicas": 1}}})).await;
-    let shard = fixture.shard().await;
-    let labels = json!({"app.kubernetes.io/managed-by": "roompin-controller", "app.kubernetes.io/component": "jvb",
-        "apps.jit.si/shard": "alone", "app.kubernetes.io/part-of": "jitsi"});
-    let old = json!({
-        "metadata": {"name": "alone-jvb", "labels": labels, "ownerReferences": [{
-            "apiVersion": "apps.jit.si/v1alpha1", "kind": "JitsiShard", "name": "alone", "uid": shard.metadata.uid,
-            "controller": true, "blockOwnerDeletion": true}]},
-        "spec": {"replicas": 1, "selector": {"matchLabels": labels}, "template": {
-            "metadata": {"labels": labels}, "spec": {"containers": [{"name": "jvb", "image": "jvb:1"}]}}},
-    });
-    fixture.api().post("apps/v1/deployments", &old).await.ok();
-    let deployment = async || fixture.namespaced::<Deployment>().get_opt("alone-jvb").await.unwrap();
-    fixture
-        .eventually("the Deployment is ready", async || {
-            deployment().await?.status?.ready_replicas.filter(|ready| *ready == 1)
-        })
-        .await;
+async fn daemon_set_of_an_earlier_strategy_is_deleted_once_replaced() {
+    let fixture = ShardFixture::start(json!({"jvb": {"strategy": {"type": "daemonset"}}})).await;
     let _controller = fixture.run("one").await;
-    fixture.patch_spec(json!({"paused": false})).await;
+    fixture.wait_for_phase("alone", Phase::Ready).await;
+
+    fixture.patch_jvb(json!({"strategy": {"type": "static", "replicas": 1}})).await;
+    let daemon_set = async || fixture.namespaced::<DaemonSet>().get_opt("alone-jvb").await.unwrap();
+    fixture.eventually("the DaemonSet is deleted", async || daemon_set().await.is_none()).await;
     fixture.wait_for_state("alone-jvb-0", "active").await;
-    fixture.eventually("the Deployment is deleted", async || deployment().await.is_none()).await;
-    fixture.eventually("the Deployment's pod is deleted", async || fixture.members().await.len() == 1).await;
 }

@@ -7,7 +7,6 @@ use controller_objects::{
     validate,
 };
 use controller_plan::shard::Signalling;
-use k8s_openapi::api::apps::v1::DaemonSet;
 use kube::{Api, ResourceExt, api::Patch};
 use serde_json::json;
 
@@ -46,7 +45,6 @@ impl ShardReconciler<'_> {
         }
 
         self.state_creation_time(&mut objects, model);
-        objects.bridges = objects.bridges.map(|desired| self.without_needless_restart(desired, model));
         Some(Box::new(objects))
     }
 
@@ -118,7 +116,7 @@ impl ShardReconciler<'_> {
 
         let mut deleted = 0;
         if !is_held && !lacks_login {
-            let mut in_use = self.old_bridges(model);
+            let mut in_use = Vec::from_iter(self.old_bridges(model));
             if self.observation.shard_pods.recordings > 0 {
                 in_use.extend(retained::objects(&self.live));
             }
@@ -145,36 +143,20 @@ impl ShardReconciler<'_> {
         Ok(())
     }
 
-    /// Leaves the preStop hook of an existing bridge DaemonSet unchanged until another change restarts the DaemonSet's
-    /// pods.
-    ///
-    /// The controller cannot drain these pods, and they may have no hook. Restarting them only to add the hook would
-    /// drop the calls that the hook is meant to protect.
-    fn without_needless_restart(&self, desired: build::Object, model: &ShardModel) -> build::Object {
-        let unchanged = self.live.typed::<DaemonSet>("DaemonSet", desired.name()).and_then(|existing| {
-            let candidate = build::with_existing_stop_hook(&desired, &existing, &model.bridges)?;
-            let applied = existing.annotations().get(apply::CHECKSUM)?;
-            (*applied == build::checksum(&candidate.document())).then_some(candidate)
-        });
-        unchanged.unwrap_or(desired)
-    }
-
-    /// Returns the bridge Deployment or DaemonSet of an earlier strategy if that workload must still be kept. The
+    /// Returns the bridge DaemonSet of an earlier strategy if that workload must still be kept. The
     /// workload is pruned once a new bridge is ready, or once no new bridge can start because the old pods occupy the
-    /// nodes. Old pods that have a preStop hook then wait for their conferences to end.
-    fn old_bridges(&self, model: &ShardModel) -> Vec<build::Object> {
+    /// nodes. The old pods then wait for their conferences to end.
+    fn old_bridges(&self, model: &ShardModel) -> Option<build::Object> {
         let mut groups = self.status_groups();
         let replaced = groups.any(|group| {
             group.kind == GroupKind::Jvb && (group.ready > 0 || group.limited.is_some() || group.desired == 0)
         });
 
         if replaced || model.bridges.strategy == validate::Strategy::Daemonset {
-            return Vec::new();
+            return None;
         }
 
-        let name = name(&model.name, Component::Jvb);
-        let kinds = ["Deployment", "DaemonSet"].into_iter();
-        kinds.filter_map(|kind| self.live.get(kind, &name)).cloned().map(build::Object::from).collect()
+        self.live.get("DaemonSet", &name(&model.name, Component::Jvb)).cloned().map(build::Object::from)
     }
 
     /// Updates only the web Service's state label, which the proxies read. This is used for a shard without any valid

@@ -118,16 +118,3 @@ fn explicit_dns_policy_is_kept_with_host_network() {
     let jitsi = with_overlay(&jitsi, "/jvb", &json!({"spec": {"hostNetwork": true}}));
     assert_eq!(templates(&jitsi)["jvb"]["spec"]["dnsPolicy"], "Default");
 }
-
-/// The reconciler keeps the existing DaemonSet if it differs from the desired one only in its stop hook.
-#[test]
-fn overlay_for_the_stop_hook_of_a_daemon_set_can_be_added_and_removed() {
-    let plain =
-        from_spec(&json!({"domain": "m.org", "jvb": {"strategy": {"type": "daemonset"}, "gracefulShutdown": true}}));
-    let overlay = json!({"spec": {"containers": [{"name": "jvb", "lifecycle": null}]}});
-    let [plain, custom] = [&plain, &with_overlay(&plain, "/jvb", &overlay)].map(shard_model);
-    for (old, new) in [(&plain, &custom), (&custom, &plain)] {
-        let Object::DaemonSet(existing) = bridges(old) else { panic!("not a DaemonSet") };
-        assert_ne!(with_existing_stop_hook(&bridges(new), &existing, &new.bridges), Some(bridges(old)));
-    }
-}

@@ -13,19 +13,9 @@
 
 use std::time::Duration;
 
-use k8s_openapi::api::{
-    apps::v1::DaemonSet,
-    core::v1::{ExecAction, Lifecycle, LifecycleHandler, PodTemplateSpec},
-};
+use k8s_openapi::api::core::v1::{ExecAction, Lifecycle, LifecycleHandler, PodTemplateSpec};
 
-use crate::{
-    model::BridgesModel,
-    resources::{
-        bare_pod::EXIT_MARGIN_SECONDS,
-        labels::Labels,
-        object::{Object, checksum},
-    },
-};
+use crate::resources::{bare_pod::EXIT_MARGIN_SECONDS, labels::Labels, object::checksum};
 
 pub(super) fn lifecycle() -> Lifecycle {
     let command = ["/bin/sh", "-c", include_str!("stop_hook.sh")].map(str::to_owned).to_vec();
@@ -39,27 +29,11 @@ pub(super) fn grace_seconds(timeout: Duration) -> i64 {
 }
 
 /// Returns a checksum annotation for the DaemonSet if a `podTemplate` overlay changes the lifecycle hooks or the grace
-/// period. The controller detects changes with [`with_existing`], which ignores these two fields. Without the
-/// annotation, adding, changing or removing such an overlay would therefore have no effect.
+/// period. Running DaemonSets have it in their pod template, so removing it would restart their bridges.
 pub(super) fn overlay_annotation(base: &PodTemplateSpec, merged: &PodTemplateSpec) -> Option<Labels> {
     let [base, merged] = [base, merged].map(|template| {
         let pod = template.spec.as_ref()?;
         Some((&pod.containers.iter().find(|one| one.name == "jvb")?.lifecycle, pod.termination_grace_period_seconds))
     });
     (base != merged).then(|| [("apps.jit.si/stop-hook-checksum".to_owned(), checksum(&merged))].into())
-}
-
-/// Returns the `desired` DaemonSet, but with the preStop hook of the `existing` DaemonSet. A termination grace period
-/// is set only if the spec explicitly requests the hook.
-pub fn with_existing(desired: &Object, existing: &DaemonSet, bridges: &BridgesModel) -> Option<Object> {
-    let Object::DaemonSet(mut desired) = desired.clone() else { return None };
-    let existing = existing.spec.as_ref()?.template.spec.as_ref()?;
-    let pod = desired.spec.as_mut()?.template.spec.as_mut()?;
-
-    pod.termination_grace_period_seconds = bridges.graceful.map(grace_seconds);
-    for container in &mut pod.containers {
-        container.lifecycle.clone_from(&existing.containers.iter().find(|old| old.name == container.name)?.lifecycle);
-    }
-
-    Some(desired.into())
 }

@@ -99,7 +99,6 @@ pub(super) fn settings(input: &SpecInput<'_>, problems: &mut Problems) -> Bridge
         }),
         advertise: jvb.advertise_ips.clone(),
         deadline: timeout,
-        graceful: (jvb.graceful_shutdown || matches!(strategy, Strategy::Autoscaled { .. })).then_some(timeout),
     }
 }
 
