@@ -85,7 +85,6 @@ def create_parser() -> argparse.ArgumentParser:
     join.add_argument("--delete", action="store_true", help="delete the file afterwards")
 
     subparsers.add_parser("follow", help="keep the second machine equal to the first; a service runs this")
-    subparsers.add_parser("copy-certificates")
     subparsers.add_parser("list-scripts", help="print the path of each config.js")
 
     undo = subparsers.add_parser(

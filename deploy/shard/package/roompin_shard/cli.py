@@ -8,7 +8,7 @@ import signal
 import sys
 from dataclasses import replace
 
-from . import commands, files, old_layout, options, proxy_config, report, state
+from . import commands, files, options, proxy_config, report, state
 from .arguments import create_parser
 from .options import LocalProxy, Options
 from .pairing import commands as pairing
@@ -57,10 +57,7 @@ def _run(arguments: argparse.Namespace) -> None:
     if os.geteuid() != 0:
         raise Problem("Run this command with sudo. Only root can read Jitsi's configuration.")
 
-    # These take no lock. A reload of nginx runs the first, also during `setup`.
-    if arguments.command == "copy-certificates":
-        old_layout.copy_certificates(Shard(state.load().options))
-        return
+    # This takes no lock, so that an upgrade of Jitsi never waits for it.
     if arguments.command == "list-scripts":
         sys.stdout.writelines(f"{path}\n" for path in Shard(Options()).config_scripts)
         return

@@ -1,11 +1,7 @@
 """A machine on which version 0.3.0 has given ports 80 and 443 to the proxy, until the next `setup` converts it."""
 
 import re
-import zlib
 
-from . import files, report, system
-from .files import File
-from .formats.nginx import listens_on
 from .problem import Problem
 from .shard import Shard
 from .workspace import Source
@@ -38,27 +34,6 @@ def convert(source: Source) -> None:
             f"what you have added to `tls`, and your routes with `host` or `listen`, to nginx."
         )
     source.text = text
-
-
-def copy_certificates(shard: Shard) -> None:
-    """Keeps the proxy's certificates current. Its user cannot read nginx's keys."""
-    directory = shard.etc / CERTIFICATES
-    if not (directory / "jitsi.pem").exists():
-        return
-
-    others = [it for it in shard.http.all("server") if listens_on(it, "443") and it.effective("ssl_certificate")]
-    pairs = dict.fromkeys(tuple(shard.certificate_of(server)) for server in [shard.servers[0], *others])
-
-    remove_certificates(shard)
-    for index, paths in enumerate(pairs):
-        name = f"site-{zlib.crc32(bytes(paths[0])):08x}.pem" if index else "jitsi.pem"
-        text = "\n".join(files.read_text(path) for path in dict.fromkeys(paths))
-        shard.workspace.put(directory / name, File(text, 0o640, 0, system.group_id("roompin", "roompin")))
-
-    for change in shard.workspace.changes():
-        if change.path.parent == directory:
-            files.write(change.path, change.after)
-            print(report.summary(change))
 
 
 def remove_certificates(shard: Shard) -> None:

@@ -41,11 +41,7 @@ class State:
     received: dict[str, str] = field(default_factory=dict)
 
     def to_file(self) -> File:
-        stored = asdict(self)
-        if self.options.local is None:
-            # Version 0.2.0 refuses unknown options.
-            del stored["options"]["local"]
-        return File(json.dumps(stored, indent=2, sort_keys=True) + "\n", 0o600)
+        return File(json.dumps(asdict(self), indent=2, sort_keys=True) + "\n", 0o600)
 
 
 @contextmanager

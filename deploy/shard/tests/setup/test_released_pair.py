@@ -152,9 +152,8 @@ class ReleasedPair(PairTest):
         for record in self.records():
             for machine in ADDRESSES:
                 self.install(machine, record[machine]["after"])
-                for command in ["setup --dry-run", "copy-certificates"]:
-                    self.run_command(*command.split())
-                    self.assert_entries(record[machine]["after"])
+                self.run_command("setup", "--dry-run")
+                self.assert_entries(record[machine]["after"])
 
     def test_setup_writes_what_it_would_on_a_new_machine(self):
         for record in self.records():
