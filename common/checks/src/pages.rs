@@ -75,8 +75,7 @@ fn sidebar_lists_every_page() {
     let sidebar = read("docs/SUMMARY.md");
     let pages = find("docs", "md").into_iter().map(|path| path.strip_prefix(file("docs")).unwrap().to_owned());
 
-    // The runbooks only redirect the URLs of earlier releases.
-    for page in pages.filter(|page| !page.starts_with("runbooks") && !page.ends_with("SUMMARY.md")) {
+    for page in pages.filter(|page| !page.ends_with("SUMMARY.md")) {
         assert!(sidebar.contains(&format!("]({})", page.display())), "docs/SUMMARY.md lacks {}", page.display());
     }
 }

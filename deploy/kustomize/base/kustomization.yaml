@@ -1,4 +1,4 @@
-# Installs the controller for one namespace, with a Role: `kubectl apply --server-side -k deploy/kustomize/base`.
+# The base of the overlays: the controller for one namespace, with a Role. To install it, use overlays/default.
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
 namespace: jitsi
