@@ -14,7 +14,7 @@ use tokio::{
 
 use crate::{observer::Observer, participant::Connection, result::Transport};
 use participant::Participant;
-pub use rooms::{ROOMS, spellings};
+pub(crate) use rooms::{ROOMS, spellings};
 
 /// Interval between the starts of two short-lived rooms, in milliseconds.
 const NEW_ROOM_INTERVAL_MS: std::ops::Range<u64> = 400..1_000;

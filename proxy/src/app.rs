@@ -44,7 +44,7 @@ use crate::upgrade::hand_over::HandOver;
 
 /// Arguments of `run`.
 #[derive(Clone, Debug, PartialEq)]
-pub struct Start {
+pub(crate) struct Start {
     /// Path of the configuration file, which is read again on SIGHUP.
     pub path: PathBuf,
     /// The validated configuration. Its warnings have already been printed.

@@ -1,7 +1,7 @@
 //! Verification of JSON Web Tokens. Only RS256 is supported.
 //!
-//! A JWT crate would not make this module smaller, because most of it is public types that must stay. Algorithm
-//! confusion is impossible: a token whose header does not specify RS256 is rejected before any other part is used.
+//! Algorithm confusion is impossible: a token whose header does not specify RS256 is rejected before any other part is
+//! used.
 
 mod pem;
 

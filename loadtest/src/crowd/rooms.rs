@@ -4,7 +4,8 @@ use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use unicode_normalization::UnicodeNormalization;
 
 /// Rooms of the demo.
-pub const ROOMS: [&str; 8] = ["Café", "Stand-up", "Großküche", "会議室", "All-Hands", "Señorío", "Команда", "retro_42"];
+pub(crate) const ROOMS: [&str; 8] =
+    ["Café", "Stand-up", "Großküche", "会議室", "All-Hands", "Señorío", "Команда", "retro_42"];
 
 /// Characters to percent-encode, similar to `encodeURIComponent`.
 const COMPONENT: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'_').remove(b'.').remove(b'~');
@@ -15,7 +16,7 @@ const COMPONENT: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'_').remove(
 /// - the result of `getBackendSafeRoomName`
 /// - that result encoded again, as `URLSearchParams` does
 /// - the decomposed (NFD) name, as some keyboards produce it
-pub fn spellings(name: &str) -> [String; 4] {
+pub(crate) fn spellings(name: &str) -> [String; 4] {
     let encode = |name: &str| utf8_percent_encode(name, COMPONENT).to_string();
     let safe = encode(&name.nfkc().collect::<String>().to_lowercase()).to_lowercase();
     let twice = encode(&safe).to_lowercase();

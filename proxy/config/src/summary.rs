@@ -292,8 +292,8 @@ fn probes(config: &Config, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         writeln!(f, "  probe    {name} every {interval}, timeout {timeout}; down after {fall}, up after {rise}")
     };
 
-    if let Some(timing) = &probes.tcp {
-        line("TCP", timing)?;
+    if let Some(tcp) = &probes.tcp {
+        line("TCP", &tcp.timing)?;
     }
     if let Some(http) = &probes.http {
         let qualifier = if http.may_lack { " (if the shard serves it)" } else { "" };

@@ -10,8 +10,8 @@ use tempfile::TempDir;
 use testkit::{repository::assert_matches_golden_file, tls::pem};
 
 use crate::{
-    AccessLog, Advertise, Config, ConfigErrors, HostError, HttpProbe, Loaded, Peer, ProbeTiming, Probes, defaults,
-    secret,
+    AccessLog, Advertise, Config, ConfigErrors, HostError, HttpProbe, Loaded, Peer, ProbeTiming, Probes, TcpProbe,
+    defaults, secret,
 };
 
 const SHARD: &str = "shards: {static: [{name: a, address: '10.0.0.1:80'}]}\n";
@@ -66,7 +66,7 @@ fn check_output(given: &str, fixture_dir: &Path) -> String {
     let shard = if given.contains("shards") { "" } else { SHARD };
     match Config::parse(&format!("{given}{shard}"), &fixture_dir.join("roompin.yaml")) {
         Err(errors) => errors.to_string(),
-        Ok(Loaded { config, warnings }) => {
+        Ok(Loaded { config, warnings, .. }) => {
             let summary = config.summary().to_string();
             let warnings = warnings.iter().map(|warning| format!("warning: {warning}"));
             let removed = baseline.lines().filter(|line| !summary.contains(line)).map(|line| format!("-{line}"));
@@ -124,15 +124,12 @@ fn errors(text: &str) -> String {
 
 #[test]
 fn minimal_file_gets_the_defaults() {
-    let Loaded { config, warnings } = with_shard("");
+    let Loaded { config, warnings, .. } = with_shard("");
     assert_eq!(config, Config { shards: config.shards.clone(), ..Config::default() });
     assert_eq!((config.shards.fixed[0].weight, warnings), (100, vec![]));
     let Probes { tcp, http, agent, .. } = config.probes;
     let http = http.unwrap();
-    assert_eq!(
-        (tcp, http.path.as_str(), http.may_lack, agent),
-        (Some(ProbeTiming::default()), "/http-bind", true, None)
-    );
+    assert_eq!((tcp, http.path.as_str(), http.may_lack, agent), (Some(TcpProbe::default()), "/http-bind", true, None));
 }
 
 #[test]

@@ -45,7 +45,6 @@ async fn request_upgrade(socket: &Path, if_needed: bool) -> io::Result<Message> 
         wants: Intent::Upgrade,
         room_key: 0,
         if_needed,
-        takes_records: false,
         takes_sections: false,
     };
 

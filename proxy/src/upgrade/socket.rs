@@ -150,7 +150,7 @@ async fn receive(mut stream: UnixStream, shared: Arc<ProxyState>, room_key: u64,
         return tracing::warn!("upgrade.socket: refused a connection without a valid hello message");
     };
 
-    let refusal = if protocol != PROTOCOL || !takes_sections {
+    let refusal = if protocol != PROTOCOL || wants != Intent::Upgrade && !takes_sections {
         Some(format!(
             "release {version} uses a different upgrade protocol than {}; restart instead",
             env!("CARGO_PKG_VERSION")

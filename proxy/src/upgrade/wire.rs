@@ -68,7 +68,7 @@ pub(crate) enum Message {
         /// Whether a reload may take the place of the requested upgrade.
         #[serde(default, skip_serializing_if = "std::ops::Not::not")]
         if_needed: bool,
-        /// Whether the client understands sections. A client that does not is refused.
+        /// Whether the client understands sections. A process that does not is refused.
         #[serde(default, skip_serializing_if = "std::ops::Not::not")]
         takes_sections: bool,
     },

@@ -6,10 +6,7 @@ use std::{
 };
 
 use rand::RngExt;
-use router_core::cluster::{
-    Input, Lane,
-    message::{Message, Status},
-};
+use router_core::cluster::{Input, Lane, message::Message};
 
 use super::world::{Event, Host, MS, Micros, Slot, World, trace};
 

@@ -63,12 +63,12 @@ pub(super) fn waiting(
     });
     messages.extend(unmeasured.map(|names| format!("{names} reported participants but no stress")));
 
-    messages.extend(describe_draining(rules, statuses, choice));
+    messages.extend(describe_draining(rules, statuses));
     messages
 }
 
 /// Describes the draining and stopping bridges: their number, their participants and the last deadline.
-fn describe_draining(rules: &Rules, statuses: &[BridgeStatus<'_>], choice: &GroupDecision) -> Option<String> {
+fn describe_draining(rules: &Rules, statuses: &[BridgeStatus<'_>]) -> Option<String> {
     let leaving: Vec<_> =
         statuses.iter().filter(|status| matches!(status.state, State::Draining | State::Stopping)).collect();
     let known: u64 = leaving.iter().filter_map(|status| status.people()).sum();

@@ -7,8 +7,8 @@ use jiff::{SignedDuration, Timestamp};
 use proptest::{collection::vec, option, prelude::*};
 
 use super::{
-    Basis, Decision, GroupModel, Options, Sample, ScalingInput, ScalingState, decide, read_state, testing::bridges,
-    write_state,
+    Basis, Decision, GroupModel, Options, Sample, ScalingInput, ScalingState, Step, decision::decide_unguarded,
+    read_state, testing::bridges, write_state,
 };
 
 fn now() -> Timestamp {

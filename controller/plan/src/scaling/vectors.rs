@@ -16,7 +16,8 @@ use jiff::{SignedDuration, Timestamp};
 use serde::Deserialize;
 
 use super::{
-    Basis, GroupModel, Options, Sample, ScaleCause, ScalingInput, ScalingState, decide,
+    Basis, GroupModel, Options, Sample, ScaleCause, ScalingInput, ScalingState,
+    decision::decide_unguarded,
     load::{Empty, Verdict, verdict},
     periods::periods,
     schedule::overlay,
@@ -171,7 +172,7 @@ fn run(vector: &Vector) -> Vec<String> {
         let count = step.count.or(state.desired).unwrap();
         let ours = decide_unguarded(&ScalingInput {
             model: &model,
-            step: Step::Fixed,
+            step: super::Step::Fixed,
             memory: &state,
             count,
             busy: 0,

@@ -42,7 +42,7 @@ impl<'a> Selection<'a> {
 }
 
 pub(super) fn restart(plan: &mut Plan, selection: &Selection<'_>) {
-    let Some(Shard { shard, .. }) = selection.restarted else { return };
+    let Some(shard) = selection.restarted else { return };
 
     plan.actions.push(Action::Update(shard.name.clone()));
     let text = format!("Shard {} restarts with the new login, because no new shard fits.", shard.name);

@@ -1,6 +1,7 @@
 //! Lost nodes, and a controller without permission to read nodes.
 
-use k8s_openapi::api::apps::v1::Deployment;
+use controller_api::Phase;
+use k8s_openapi::api::apps::v1::DaemonSet;
 use serde_json::json;
 use testkit::Fault;
 

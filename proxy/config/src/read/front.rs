@@ -59,7 +59,7 @@ pub(super) fn read(mut s: Section<'_>, listen: &[(Option<Field<'_>>, SocketAddr)
         head_timeout: s.duration("head_timeout", defaults.head_timeout, 100 * MILLISECOND, 5 * MINUTE),
         head_max_bytes: s.read("head_max_bytes", defaults.head_max_bytes, |f| f.size(1024, 64 * 1024)),
         keepalive: s.duration("keepalive", defaults.keepalive, SECOND, HOUR),
-        http2_keepalive: s.duration("http2_keepalive", defaults::HTTP2_KEEPALIVE, SECOND, HOUR),
+        http2_keepalive: s.duration("http2_keepalive", defaults.http2_keepalive, SECOND, HOUR),
         request_headers: request_headers(&mut s),
         keepalive_requests: s.read("keepalive_requests", defaults.keepalive_requests, |f| f.limit(1, u32::MAX)),
         body_timeout: s.duration("body_timeout", defaults.body_timeout, 100 * MILLISECOND, HOUR),

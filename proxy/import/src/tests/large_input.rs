@@ -20,7 +20,7 @@ fn run(config: &str, map: &str) -> (Option<Config>, String) {
     assert_eq!(result.as_ref().ok(), (!out.is_empty()).then_some(&ExitCode::SUCCESS));
     let yaml = String::from_utf8(out).unwrap();
     let opened = yaml.replace("unconverted_access_rules", "#");
-    let config = (!yaml.is_empty()).then(|| checked(&opened).loaded.config);
+    let config = (!yaml.is_empty()).then(|| checked(&opened).config);
     (config, String::from_utf8(err).unwrap() + &result.err().unwrap_or_default())
 }
 

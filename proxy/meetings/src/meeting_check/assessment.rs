@@ -338,7 +338,7 @@ mod tests {
             rooms_without_bridge: 0,
             missing_internals: [].into(),
             boot: String::new(),
-            version: None,
+            version: String::new(),
             proxies: 1,
             operational_since: None,
             health: serde_json::from_value(health).unwrap(),

@@ -124,8 +124,7 @@ fn mount_volumes(objects: &[Value], directory: &Path) {
 
 /// Returns the protections that the site lacks. Its keys must differ from each other and from those in `known_keys`.
 fn missing_protections(directory: &Path, known_keys: &mut BTreeSet<Vec<u8>>) -> Vec<&'static str> {
-    let checked = Config::load(&directory.join(CONFIG)).unwrap_or_else(|errors| panic!("{errors}"));
-    let (config) = (checked.config, checked.config);
+    let config = Config::load(&directory.join(CONFIG)).unwrap_or_else(|errors| panic!("{errors}")).config;
 
     let mut is_secret = |file: Option<&Path>| {
         file.map(|file| secret::read(file).unwrap()).is_some_and(|key| key.len() >= 32 && known_keys.insert(key))

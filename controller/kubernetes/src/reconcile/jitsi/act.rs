@@ -1,7 +1,5 @@
 //! Creates, updates, drains and deletes the shards of a Jitsi resource.
 
-use std::collections::BTreeMap;
-
 use controller_api::{
     COPY_OF, INITIAL_SIZES, JITSI_LABEL, JitsiShard, JitsiShardSpec, REGION_LABEL, SHARD_LABEL, SHARD_STATE_LABEL,
     SIGNALLING_REVISION,
@@ -151,7 +149,7 @@ impl JitsiReconciler<'_> {
                 let spec = JitsiShardSpec { drain: false, standby: false, retire: false, groups: Vec::new(), ..spec };
                 (spec, original.labels().get(SIGNALLING_REVISION).cloned().unwrap_or_default())
             }
-            None => self.desired_spec(self.region_of_new(&regions).as_deref()),
+            None => self.desired_spec(self.region_of_new(regions).as_deref()),
         };
 
         let region = spec.template.region.as_ref().map(ToString::to_string);

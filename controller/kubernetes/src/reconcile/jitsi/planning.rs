@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use controller_api::{JITSI_LABEL, JitsiShard, JitsiShardSpec, SHARD_LABEL};
 use controller_objects::{build, components::prosody::login, model::Strategy};
-use controller_plan::shards::{Plan, Shard, Wanted, plan};
+use controller_plan::shards::{self, Plan, Shard, Wanted};
 use kube::ResourceExt;
 use serde_json::json;
 
@@ -82,7 +82,7 @@ impl JitsiReconciler<'_> {
         }
 
         let proxy_wait = self.proxy_wait().await?;
-        let plan = plan(wanted, shards, &BTreeSet::new(), proxy_wait);
+        let plan = shards::plan(wanted, shards, &BTreeSet::new(), proxy_wait);
         if plan.new_shards.is_empty() {
             return Ok(plan);
         }
@@ -94,7 +94,7 @@ impl JitsiReconciler<'_> {
         {
             reserve_colliding(&mut reserved, shards.iter().filter_map(|shard| shard.ordinal), ports.unsigned_abs());
         }
-        Ok(plan(wanted, shards, &reserved, proxy_wait))
+        Ok(shards::plan(wanted, shards, &reserved, proxy_wait))
     }
 
     /// Returns the ordinals that a new shard must not get: those of all shards in the namespace, and those of deleted

@@ -4,7 +4,7 @@
 use controller_api::{GroupKind, OptionsSpec, ScheduleSpec};
 
 use super::*;
-use crate::scaling::{GroupModel, Sample, testing::bridges};
+use crate::scaling::{GroupModel, Sample, Step, testing::bridges};
 
 mod by_load;
 mod by_override;

@@ -1,6 +1,6 @@
 use std::{net::Ipv4Addr, sync::Mutex};
 
-use proxy_config::{HttpProbe, ProbeTiming};
+use proxy_config::{HttpProbe, ProbeTiming, TcpProbe};
 use router_core::{
     registry::{Registry, RegistrySettings, ShardEvent},
     shard::{ShardSpec, ShardState},
@@ -53,12 +53,23 @@ fn closed_port() -> SocketAddr {
     address
 }
 
+fn tcp(timing: ProbeTiming) -> TcpProbe {
+    TcpProbe { timing, port: None }
+}
+
 fn timing() -> ProbeTiming {
     ProbeTiming { interval: Duration::from_millis(40), timeout: Duration::from_secs(5), rise: 2, fall: 3, fast: false }
 }
 
 fn http() -> HttpProbe {
-    HttpProbe { timing: timing(), path: "/about/health".into(), host: None, expect: vec![(200, 399)], may_lack: false }
+    HttpProbe {
+        timing: timing(),
+        port: None,
+        path: "/about/health".into(),
+        host: None,
+        expect: vec![(200, 399)],
+        may_lack: false,
+    }
 }
 
 /// Runs one health check and returns `ok` or the kind of error.
@@ -76,7 +87,7 @@ async fn responses_are_classified() {
     let web = |expect: &[(u16, u16)]| Check::Http(Arc::new(HttpProbe { expect: expect.into(), ..http() }));
     let (usual, http) = ([(200, 399)], "HTTP/1.1 200 OK\r\n");
     for (check, response, outcome) in [
-        (Check::Tcp(timing()), String::new(), "ok"),
+        (Check::Tcp(tcp(timing())), String::new(), "ok"),
         (web(&usual), "HTTP/1.1 204 No Content\r\n\r\n".into(), "ok"),
         (web(&usual), "HTTP/1.1 503 Service Unavailable\r\n\r\n".into(), "status"),
         (web(&[(200, 200), (503, 503)]), "HTTP/1.1 503 Service Unavailable\r\n\r\n".into(), "ok"),
@@ -96,9 +107,9 @@ async fn responses_are_classified() {
         assert_eq!(check_once(check, &[serve_text(response).await]).await, outcome, "{beginning}");
     }
     assert_eq!(check_once(Check::Agent(timing()), &[closed_port()]).await, "connect");
-    assert_eq!(check_once(Check::Tcp(timing()), &[closed_port()]).await, "connect");
+    assert_eq!(check_once(Check::Tcp(tcp(timing())), &[closed_port()]).await, "connect");
     assert_eq!(
-        check_once(Check::Tcp(timing()), &[closed_port(), serve_text("").await]).await,
+        check_once(Check::Tcp(tcp(timing())), &[closed_port(), serve_text("").await]).await,
         "ok",
         "one address is enough"
     );
@@ -256,7 +267,7 @@ fn spec(shard: &str, address: SocketAddr) -> ShardSpec {
 async fn new_shard_is_checked_at_the_fast_interval() {
     simulate_time();
     let slow = ProbeTiming { interval: Duration::from_secs(5), ..timing() };
-    let config = Probes { tcp: Some(slow.clone()), ..NONE };
+    let config = Probes { tcp: Some(tcp(slow.clone())), ..NONE };
     let started = Instant::now();
     let mut fixture = Fixture::start(&config, vec![spec("dead", closed_port())]);
     fixture.until("down", |fixture| fixture.state("dead") == ShardState::Down).await;
@@ -274,7 +285,7 @@ async fn first_failure_report_checks_immediately_and_later_ones_are_throttled() 
     simulate_time();
     let timing = ProbeTiming { interval: Duration::from_secs(8), fall: 1, fast: true, ..timing() };
     let quick = timing.interval.mul_f64(FAST_INTERVAL_FRACTION);
-    let config = Probes { tcp: Some(timing), ..NONE };
+    let config = Probes { tcp: Some(tcp(timing)), ..NONE };
     let mut fixture = Fixture::start(&config, vec![spec("web-0", serve_text("").await)]);
     fixture.until("a probe", |fixture| fixture.seen(ProbeKind::Tcp, None) == 1).await;
     let (id, reported_at) = (fixture.set.borrow().by_name("web-0").unwrap().id, Instant::now());
@@ -288,7 +299,7 @@ async fn first_failure_report_checks_immediately_and_later_ones_are_throttled() 
 #[tokio::test]
 async fn checks_follow_shard_changes() {
     let web = serve_text("").await;
-    let config = Probes { tcp: Some(timing()), ..NONE };
+    let config = Probes { tcp: Some(tcp(timing())), ..NONE };
     let mut fixture = Fixture::start(&config, vec![spec("old", web)]);
     fixture.until("first", |fixture| fixture.seen(ProbeKind::Tcp, None) >= 1).await;
     fixture.apply(fixtures::listed(vec![spec("new", web)]));

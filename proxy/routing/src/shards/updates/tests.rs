@@ -1,4 +1,4 @@
-use proxy_config::ProbeTiming;
+use proxy_config::{ProbeTiming, TcpProbe};
 use router_core::{shard::ShardSpec, shard_set::Fitness, time::Timestamp};
 
 use super::*;
@@ -81,7 +81,7 @@ async fn failures_of_many_shards_are_published_in_few_batches() {
 fn recovery_time_follows_the_check_interval() {
     let with = |interval| {
         let tcp = ProbeTiming { interval, ..ProbeTiming::default() };
-        registry_settings(&Probes { tcp: Some(tcp), ..Probes::default() }).recovery
+        registry_settings(&Probes { tcp: Some(TcpProbe { timing: tcp, port: None }), ..Probes::default() }).recovery
     };
     assert_eq!(with(Duration::from_secs(2)), RegistrySettings::default().recovery);
     assert_eq!(with(Duration::from_secs(3600)), MAX_RECOVERY_DELAY);
