@@ -11,12 +11,12 @@ use controller_objects::jwt::Rules;
 use controller_rest::auth::{self, Guard, Keys, SidecarArgs};
 
 pub(crate) use self::machines::Machines;
-pub use self::recorders::Recorders;
+pub(crate) use self::recorders::Recorders;
 
 /// `EX_USAGE` of sysexits.h: the command line is invalid, so a restart will not help.
-pub const EXIT_USAGE: u8 = 64;
+pub(crate) const EXIT_USAGE: u8 = 64;
 /// `EX_UNAVAILABLE` of sysexits.h: the controller cannot start, or one of its tasks has failed.
-pub const EXIT_UNAVAILABLE: u8 = 69;
+pub(crate) const EXIT_UNAVAILABLE: u8 = 69;
 /// `EX_CONFIG` of sysexits.h: the groups file is invalid, so a restart will not help.
 pub(crate) const EXIT_CONFIG: u8 = 78;
 

@@ -38,7 +38,7 @@ impl Source {
     }
 
     /// Attaches the watch caches. Only the first call has an effect.
-    pub fn know(&self, rest: Arc<Rest>) {
+    pub(crate) fn know(&self, rest: Arc<Rest>) {
         let _ = self.rest.set(rest);
     }
 

@@ -279,4 +279,4 @@ const FAILURE_EXIT_DELAY: Duration = Duration::from_secs(15);
 /// Delay before all resources are listed again after a watch has expired.
 const RELIST_DELAY: Duration = Duration::from_secs(1);
 /// Maximum time for a graceful shutdown. Operations in flight have their own, shorter timeouts.
-pub const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(25);
+pub(crate) const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(25);

@@ -28,9 +28,9 @@ pub(crate) const TUNED_FOR_LARGE_BODIES: &str = concat!(
 /// to 20,000 descriptors.
 const MAX_CONNECTIONS: &str = "8000";
 /// Path that returns a success status once HAProxy is serving.
-pub const READY_PATH: &str = "/haproxy-ready";
+pub(crate) const READY_PATH: &str = "/haproxy-ready";
 /// Name of the backend in [`KUBERNETES`] that contains the shards.
-pub const BACKEND: &str = "jitsi-meet";
+pub(crate) const BACKEND: &str = "jitsi-meet";
 /// Timeout for one runtime API command.
 const COMMAND_TIMEOUT: Duration = Duration::from_secs(2);
 /// Maximum size of a runtime API response.
@@ -96,7 +96,7 @@ pub async fn send_command(socket: &Path, command: &str) -> io::Result<String> {
 }
 
 /// Returns whether a `show peers` response lists exactly `expected` remote peers, all of them connected.
-pub fn peers_connected(response: &str, expected: usize) -> bool {
+pub(crate) fn peers_connected(response: &str, expected: usize) -> bool {
     let remote = || response.lines().filter(|line| line.contains("(remote,"));
     remote().count() == expected && remote().all(|line| line.contains("last_status=ESTA"))
 }

@@ -19,7 +19,7 @@ pub(crate) trait Outcome: Serialize {
 /// A latency distribution.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-pub struct Latency {
+pub(crate) struct Latency {
     /// Number of samples.
     pub count: u64,
     /// Mean, in µs.
@@ -41,7 +41,7 @@ pub struct Latency {
 /// The way in which load is paced.
 #[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-pub enum Mode {
+pub(crate) enum Mode {
     /// The next message is sent when an earlier one has completed, so a slow target also reduces the load.
     ClosedLoop {
         /// Number of messages in flight, over all connections.
@@ -74,7 +74,7 @@ pub enum Transport {
 /// Results of measuring round trips through tunnels.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-pub struct TunnelRun {
+pub(crate) struct TunnelRun {
     /// Address to which the load was sent.
     pub target: String,
     /// Number of open tunnels.
@@ -102,7 +102,7 @@ pub struct TunnelRun {
 /// Results of measuring sticky requests over keep-alive connections.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-pub struct RequestRun {
+pub(crate) struct RequestRun {
     /// Address to which the load was sent.
     pub target: String,
     /// Number of connections.
@@ -130,7 +130,7 @@ pub struct RequestRun {
 /// Results of the `conferences` command.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-pub struct ConferenceRun {
+pub(crate) struct ConferenceRun {
     /// Addresses of the replicas.
     pub targets: Vec<String>,
     /// Number of conferences that took place.
@@ -160,7 +160,7 @@ pub struct ConferenceRun {
 /// Results of measuring the memory use of idle tunnels.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-pub struct IdleRun {
+pub(crate) struct IdleRun {
     /// Address that the tunnels go through.
     pub target: String,
     /// Number of tunnels opened between the two memory measurements.

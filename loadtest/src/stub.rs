@@ -29,7 +29,8 @@ use std::{
 
 use hyper::StatusCode;
 pub(crate) use protocol::RESPONSE_SIZE_PARAM;
-pub use protocol::{JITSI_HEADER, SHARD_HEADER, WHO};
+pub use protocol::SHARD_HEADER;
+pub(crate) use protocol::{JITSI_HEADER, WHO};
 pub(crate) use routes::attribute;
 use state::State;
 use tokio::{net::TcpListener, sync::watch, task::JoinSet};
@@ -122,7 +123,7 @@ impl StubShard {
     pub const MAX_ROOMS: usize = state::MAX_ROOMS;
 
     /// Maximum size of a response body that a client can request.
-    pub const MAX_ANSWER: usize = protocol::MAX_RESPONSE_BYTES;
+    pub(crate) const MAX_ANSWER: usize = protocol::MAX_RESPONSE_BYTES;
 
     /// Delays all subsequent responses, including WebSocket handshakes.
     pub fn set_delay(&self, delay: Duration) {
@@ -132,11 +133,6 @@ impl StubShard {
     /// Responds to all subsequent requests with this status. `None` restores normal operation.
     pub fn set_failure(&self, status: Option<StatusCode>) {
         self.state.settings().failure = status;
-    }
-
-    /// Sets the status of `/about/health`, which is initially 200.
-    pub fn set_health(&self, status: StatusCode) {
-        self.state.settings().health = status;
     }
 
     /// Sets whether the simulated Prosody is up. While Prosody is down, the paths that would be forwarded to it return

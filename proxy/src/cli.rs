@@ -28,7 +28,7 @@ use crate::{
 /// The admin port that `init` chooses on a machine with Jitsi, whose bridge has the default port.
 const ADMIN_PORT_BESIDE_JITSI: u16 = 9091;
 /// `EX_USAGE` of sysexits.h: the command line or the configuration is invalid, so a restart will not help.
-pub const EXIT_USAGE: u8 = 64;
+pub(crate) const EXIT_USAGE: u8 = 64;
 
 /// `EX_UNAVAILABLE` of sysexits.h: a configured resource, such as a port, is unavailable.
 pub(crate) const EXIT_UNAVAILABLE: u8 = 69;

@@ -9,7 +9,7 @@ macro_rules! fuzz_targets {
         })*
 
         /// All fuzz targets by name.
-        pub const ALL: &[(&str, fn(&[u8]))] = &[$((stringify!($name), $name)),*];
+        pub(crate) const ALL: &[(&str, fn(&[u8]))] = &[$((stringify!($name), $name)),*];
     };
 }
 

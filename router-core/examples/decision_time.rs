@@ -12,15 +12,13 @@ use router_core::{
     pin::DeciderId,
     registry::{RegistrySettings, ShardInput},
     room::{KeyHasher, Request, RoomKey, RoomName, Target, classify},
-    router::{Cursor, Router, RouterSettings},
+    router::{Router, RouterSettings},
     shard::{ShardName, ShardSpec},
     time::Timestamp,
 };
 
 const ROOMS: [u32; 3] = [10_000, 100_000, 1_000_000];
 const SHARDS: u8 = 200;
-/// Pins per snapshot chunk: each takes about 40 bytes of a 32 KiB message.
-const PINS_PER_CHUNK: usize = 800;
 const NOW: Timestamp = Timestamp(1_700_000_000_000);
 
 fn main() -> Result<(), Box<dyn std::error::Error>> {
@@ -60,11 +58,8 @@ fn time_table_scans(router: &Router) -> Result<(), Box<dyn std::error::Error>> {
 
     let other = self::router()?;
     time_once("snapshot transfer", || {
-        let mut cursor = Some(Cursor::default());
-        while let Some(from) = cursor {
-            let (pins, next) = router.next_chunk(from, PINS_PER_CHUNK, NOW);
-            pins.into_iter().for_each(|(key, pin)| _ = black_box(other.merge(key, pin, NOW)));
-            cursor = next;
+        for (key, pin) in (0..=u8::MAX).flat_map(|group| router.pins_of_group(group, None, NOW)) {
+            _ = black_box(other.merge(key, pin, NOW));
         }
     });
     println!("{:24} {:>6}", "digests match", router.digest() == other.digest());

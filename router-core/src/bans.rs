@@ -7,7 +7,7 @@ use std::str::FromStr;
 use crate::room::RoomName;
 
 /// Maximum length of a pattern before normalisation, in bytes.
-pub const MAX_PATTERN: usize = 256;
+pub(crate) const MAX_PATTERN: usize = 256;
 
 /// A list of patterns for banned room names.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 /// failures. HAProxy instead starts in a state where one failure marks a server as down. With that rule, a single lost
 /// packet after a restart would move all rooms of a healthy shard.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct RiseFall {
+pub(crate) struct RiseFall {
     rise: u32,
     fall: u32,
     /// Encodes both the state and the consecutive results. If `level` is below `rise`, the state is down and `level` is
@@ -20,13 +20,13 @@ pub struct RiseFall {
 impl RiseFall {
     /// Creates a counter in the initial state. A threshold of 0 is treated as 1.
     #[must_use]
-    pub fn new(rise: u32, fall: u32) -> Self {
+    pub(crate) fn new(rise: u32, fall: u32) -> Self {
         let new = Self { rise: rise.max(1), fall: fall.max(1), level: 0, has_verdict: false };
         Self { level: new.max_level(), ..new }
     }
 
     /// Records one result. Returns the new state (`true` for up) if it changed.
-    pub fn record(&mut self, ok: bool) -> Option<bool> {
+    pub(crate) fn record(&mut self, ok: bool) -> Option<bool> {
         let was_up = self.is_up();
         self.level = match (ok, was_up) {
             (true, true) => self.max_level(),
@@ -43,7 +43,7 @@ impl RiseFall {
     /// Changes the thresholds without changing the state. Progress towards the opposite state (failures while up, or
     /// successes while down) is kept. If that progress already reaches the new threshold, the next such result changes
     /// the state.
-    pub fn set_counts(&mut self, rise: u32, fall: u32) {
+    pub(crate) fn set_counts(&mut self, rise: u32, fall: u32) {
         let was_up = self.is_up();
         let failures = self.max_level().saturating_sub(self.level);
 
@@ -58,13 +58,13 @@ impl RiseFall {
 
     /// Returns whether the state is up, which it also is before the first verdict.
     #[must_use]
-    pub fn is_up(&self) -> bool {
+    pub(crate) fn is_up(&self) -> bool {
         self.level >= self.rise
     }
 
     /// Returns whether the state is up, or `None` if there are too few results for a verdict.
     #[must_use]
-    pub fn verdict(&self) -> Option<bool> {
+    pub(crate) fn verdict(&self) -> Option<bool> {
         self.has_verdict.then(|| self.is_up())
     }
 

@@ -28,10 +28,11 @@ use dashmap::DashMap;
 use parking_lot::{Mutex, MutexGuard};
 use serde::{Deserialize, Serialize};
 
+pub(crate) use self::flow::Traffic;
 pub use self::{
     allocator::Bounds,
     bridge::{BridgeName, Bridges},
-    flow::{End, Traffic},
+    flow::End,
     saved::Saved,
 };
 use self::{allocator::FlowAllocator, flow::Flow, stun::Packet};

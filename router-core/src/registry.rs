@@ -38,16 +38,16 @@ use crate::{
     time::Timestamp,
 };
 
+pub(crate) use self::names::MAX_SHARD_NAMES;
 pub(crate) use self::{carried::CarriedEntry, names::References};
 pub use self::{
     entry::MAX_SILENCE,
     input::{ByKind, Diagnosis, ProbeFailure, ProbeKind, RegistrySettings, ShardEvent, ShardInput, Sign},
     logins::Logins,
-    names::MAX_SHARD_NAMES,
     overrides::ShardOverride,
     sources::{Binding, Bindings, FIXED_SOURCE, Lookups, NameConflict, PREVIOUS_PROCESS},
 };
-pub use crate::shard_set::Votes;
+pub(crate) use crate::shard_set::Votes;
 
 /// The state of all known shards.
 #[derive(Debug)]
@@ -129,7 +129,7 @@ impl Registry {
 
     /// Changes the settings and returns the resulting events. Existing health verdicts are kept, except those of check
     /// kinds that are disabled.
-    pub fn set_settings(&mut self, settings: RegistrySettings) -> Vec<ShardEvent> {
+    pub(crate) fn set_settings(&mut self, settings: RegistrySettings) -> Vec<ShardEvent> {
         self.settings = settings;
         self.entries.values_mut().for_each(|entry| entry.set_settings(settings));
 

@@ -45,12 +45,12 @@ use std::{
 use arc_swap::ArcSwap;
 use parking_lot::{Mutex, MutexGuard};
 
+pub(crate) use self::outcome::Inserted;
 use self::{calls::Calls, pages::Pages};
 pub use self::{
     carried::Carried,
     media_loss::MediaReports,
-    outcome::{Decision, Inserted, Merged, Outcome, PinError, PinView, Refusal, Restored, Route},
-    replication::Cursor,
+    outcome::{Decision, Merged, Outcome, PinError, PinView, Refusal, Restored, Route},
 };
 use crate::{
     pin::DeciderId,

@@ -6,7 +6,7 @@ use std::{fmt, net::SocketAddr, sync::Arc};
 
 use serde::{Deserialize, Serialize};
 
-pub use self::labels::{Label, LabelError, Labels};
+pub use self::labels::{Label, Labels};
 
 /// The stable name of a shard, which is independent of its address and identifier.
 ///
@@ -28,7 +28,7 @@ pub enum ShardNameError {
 
 impl ShardName {
     /// Maximum length in bytes, the same as for a DNS name.
-    pub const MAX_LEN: usize = 253;
+    pub(crate) const MAX_LEN: usize = 253;
 
     /// Validates a shard name.
     ///

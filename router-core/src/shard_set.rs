@@ -13,10 +13,10 @@ use std::{
 use serde::{Deserialize, Serialize};
 
 pub(crate) use self::fitness::Responsiveness;
+pub(crate) use self::votes::Votes;
 pub use self::{
     fitness::Fitness,
     protection::{Protection, ProtectionRange, Stricter},
-    votes::Votes,
 };
 
 use crate::{

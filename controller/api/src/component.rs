@@ -12,7 +12,7 @@ use kube::KubeSchema;
 use serde::{Deserialize, Serialize};
 
 pub use self::bridge::{
-    BridgePorts, BridgeServiceSpec, BridgeSpec, BridgeStrategy, ExposureType, MoveEndpoints, ScalingRule, StrategyType,
+    BridgeServiceSpec, BridgeSpec, BridgeStrategy, ExposureType, MoveEndpoints, ScalingRule, StrategyType,
 };
 use super::{
     PodOverlay, ScalingSpec,

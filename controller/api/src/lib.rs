@@ -31,26 +31,34 @@ use std::collections::BTreeMap;
 
 pub use autoscaling::{AutoscalingSpec, AutoscalingStatus};
 pub use component::{
-    BridgePorts, BridgeServiceSpec, BridgeSpec, BridgeStrategy, BucketSpec, ExposureType, JicofoSpec, JigasiSpec,
-    MoveEndpoints, PodSettings, ProsodySpec, RecorderSpec, ScalingRule, StrategyType, WebSpec,
+    BridgeServiceSpec, BridgeSpec, BridgeStrategy, ExposureType, JigasiSpec, MoveEndpoints, PodSettings, RecorderSpec,
+    ScalingRule, StrategyType, WebSpec,
 };
-pub use edge::{GatewayParent, GatewaySpec, IngressSpec, NetworkPolicySpec, ProxyServiceSpec, ProxySpec};
+pub(crate) use component::{JicofoSpec, ProsodySpec};
+pub(crate) use edge::GatewaySpec;
+pub use edge::{GatewayParent, IngressSpec, NetworkPolicySpec, ProxySpec};
 use kube::{CustomResource, KubeSchema};
-pub use login::{AccountsSpec, JwtSpec, LdapSpec};
-pub use media::{Failover, MediaServiceSpec, MediaSpec};
-pub use outside::{OutsideServiceSpec, OutsideSpec, OutsideStatus};
-pub use pod_template::{BUILT_IN_CONTAINERS, BUILT_IN_INIT_CONTAINERS, PodOverlay};
+pub(crate) use login::AccountsSpec;
+pub use login::{JwtSpec, LdapSpec};
+pub use media::Failover;
+pub(crate) use media::MediaSpec;
+pub(crate) use outside::OutsideSpec;
+pub use outside::OutsideStatus;
+pub(crate) use pod_template::PodOverlay;
+pub use pod_template::{BUILT_IN_CONTAINERS, BUILT_IN_INIT_CONTAINERS};
 pub use scaling::{
     DesiredOverride, GroupKind, GroupSpec, GroupStatus, OptionsSpec, PeriodSpec, ScalingSpec, ScheduleSpec,
 };
 pub use schema::{HostName, ObjectName, RegionName, TimeText};
 use serde::{Deserialize, Serialize};
-pub use services::{EtherpadSpec, PadNames, SubtitlesSpec, WhiteboardSpec};
+pub(crate) use services::{EtherpadSpec, WhiteboardSpec};
+pub use services::{PadNames, SubtitlesSpec};
 pub use status::{Condition, Counts, JitsiStatus, Phase, ShardState, ShardStatus, ShardSummary};
-pub use template::{ImageSpec, ShardTemplate};
+pub use template::ShardTemplate;
 pub use time::{parse_time, write_time};
-pub use turn::{TurnServerSpec, TurnServiceSpec, TurnSpec};
-pub use visitors::{VISITOR_VARIABLES, VisitorsSpec};
+pub(crate) use turn::{TurnServerSpec, TurnSpec};
+pub use visitors::VISITOR_VARIABLES;
+pub(crate) use visitors::VisitorsSpec;
 
 /// API group of both resources, and prefix of Roompin's labels and annotations.
 pub const GROUP: &str = "apps.jit.si";

@@ -13,9 +13,11 @@ mod refusals;
 
 use std::time::Duration;
 
-pub use controller_api::MANAGER;
-use controller_objects::build::{self, Object};
-pub use controller_objects::{contains::contains, kinds::owned_kinds};
+use controller_api::MANAGER;
+use controller_objects::{
+    build::{self, Object},
+    contains::contains,
+};
 use k8s_openapi::api::core::v1::Pod;
 use kube::{
     Api, Client, Resource, ResourceExt,
@@ -24,11 +26,12 @@ use kube::{
 };
 use serde_json::{Value, json};
 
-pub use self::{error::Error, live::LiveObjects, refusals::Refusals};
+pub(crate) use self::refusals::Refusals;
+pub use self::{error::Error, live::LiveObjects};
 use crate::{kube_client::pass, lease::Leadership};
 
 /// Field manager for status updates.
-pub const STATUS_MANAGER: &str = "roompin-controller-status";
+pub(crate) const STATUS_MANAGER: &str = "roompin-controller-status";
 /// Annotation that stores the checksum of the last applied object.
 pub const CHECKSUM: &str = "apps.jit.si/applied";
 /// Timeout for each request to the API server.
@@ -36,13 +39,13 @@ pub const TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Returns the parameters for creating an object as the given field manager.
 #[must_use]
-pub fn creating(manager: &str) -> PostParams {
+pub(crate) fn creating(manager: &str) -> PostParams {
     PostParams { field_manager: Some(manager.to_owned()), ..PostParams::default() }
 }
 
 /// Returns the parameters for patching an object as the given field manager, without server-side apply.
 #[must_use]
-pub fn patching(manager: &str) -> PatchParams {
+pub(crate) fn patching(manager: &str) -> PatchParams {
     PatchParams { field_manager: Some(manager.to_owned()), ..PatchParams::default() }
 }
 
@@ -121,7 +124,7 @@ async fn send<T>(
 
 /// Returns the document to apply for an object, with its checksum added as an annotation.
 #[must_use]
-pub fn stamped(object: &Object) -> Value {
+pub(crate) fn stamped(object: &Object) -> Value {
     let mut document = object.document();
     let checksum = build::checksum(&document);
 
@@ -160,12 +163,6 @@ impl Change {
         }
         (!drift::is_in_effect(&live, &desired)).then_some(Self { live, desired })
     }
-}
-
-/// Returns whether the live object is missing or differs from the desired document.
-#[must_use]
-pub fn differs(live: Option<&DynamicObject>, desired: &Value) -> bool {
-    live.and_then(|live| serde_json::to_value(live).ok()).is_none_or(|live| !contains(&live, desired))
 }
 
 /// Applies the objects that differ from their live state, and returns how many were written.
@@ -231,7 +228,7 @@ pub async fn apply(
 ///
 /// # Errors
 /// Fails if an object cannot be deleted.
-pub async fn prune(
+pub(crate) async fn prune(
     client: &Client,
     leadership: &Leadership,
     live: &LiveObjects,

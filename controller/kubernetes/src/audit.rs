@@ -24,7 +24,7 @@ use crate::{
 };
 
 /// Maximum size of all groups' items together, in bytes.
-pub const BYTES: usize = 256 * 1024;
+pub(crate) const BYTES: usize = 256 * 1024;
 /// Maximum age of an item.
 const MAX_AGE: SignedDuration = SignedDuration::from_hours(48);
 /// Maximum number of attempts to write the log when concurrent writers cause conflicts.
@@ -88,7 +88,7 @@ pub async fn append(
 
         let written = match &live {
             None => {
-                let params = apply::creating(apply::MANAGER);
+                let params = apply::creating(controller_api::MANAGER);
                 let map = document(shard, &name, data);
                 write(leadership, "create the audit log", api.create(&params, &map)).await.map(|_| ())
             }
@@ -100,7 +100,7 @@ pub async fn append(
                     "metadata": {"resourceVersion": live.resource_version()},
                     "data": {kind.as_str(): text},
                 });
-                let params = apply::patching(apply::MANAGER);
+                let params = apply::patching(controller_api::MANAGER);
                 write(leadership, "write the audit log", api.patch(&name, &params, &Patch::Merge(&patch)))
                     .await
                     .map(|_| ())

@@ -48,13 +48,13 @@ impl Default for Timing {
 impl Timing {
     /// Returns how long a candidate may lead after sending a write that was later confirmed.
     #[must_use]
-    pub fn renew_deadline(&self) -> Duration {
+    pub(crate) fn renew_deadline(&self) -> Duration {
         self.duration * 2 / 3
     }
 
     /// Returns the minimum gap between two leaders, which gives the old leader's last writes time to arrive.
     #[must_use]
-    pub fn margin(&self) -> Duration {
+    pub(crate) fn margin(&self) -> Duration {
         Self::takeover(self.duration) - self.renew_deadline()
     }
 

@@ -37,7 +37,7 @@ use kube::{
     api::{ApiResource, DynamicObject},
 };
 
-pub use self::shard_pods::ShardPods;
+pub(crate) use self::shard_pods::ShardPods;
 pub(crate) use self::{outside::outside_status, pod_view::PodView};
 use crate::{
     apply::{Error, LiveObjects, read},
@@ -157,7 +157,7 @@ pub async fn kinds(client: &Client) -> Result<Kinds, Error> {
 
 /// Returns which components of a shard have a ready pod, according to the status of their workloads.
 #[must_use]
-pub fn component_health(live: &LiveObjects, shard: &str) -> ComponentHealth {
+pub(crate) fn component_health(live: &LiveObjects, shard: &str) -> ComponentHealth {
     let deployment = |component| {
         let found: Option<Deployment> = live.typed("Deployment", &name(shard, component));
         found.and_then(|found| found.status?.ready_replicas).unwrap_or_default() > 0
@@ -230,7 +230,7 @@ pub(crate) fn daemon_set_failure(live: &LiveObjects, shard: &str) -> Option<Stri
 
 /// Returns the shard state that the label on the web Service currently publishes to the proxies.
 #[must_use]
-pub fn published_state(live: &LiveObjects, shard: &str) -> Option<ShardState> {
+pub(crate) fn published_state(live: &LiveObjects, shard: &str) -> Option<ShardState> {
     let service: Service = live.typed("Service", &name(shard, Component::Web))?;
     match service.labels().get(SHARD_STATE_LABEL)?.as_str() {
         "ready" => Some(ShardState::Ready),
@@ -241,7 +241,7 @@ pub fn published_state(live: &LiveObjects, shard: &str) -> Option<ShardState> {
 }
 
 /// Fetches Jicofo's statistics from each of the given pod addresses.
-pub async fn jicofo_stats(pod_client: &dyn PodClient, addresses: &[String]) -> Vec<Result<JicofoStats, String>> {
+pub(crate) async fn jicofo_stats(pod_client: &dyn PodClient, addresses: &[String]) -> Vec<Result<JicofoStats, String>> {
     join_all(addresses.iter().map(|ip| pod_client.focus(ip))).await
 }
 

@@ -30,7 +30,7 @@ pub use self::{
     jitsi::reconcile as reconcile_jitsi,
     requeue::retry_after,
     shard::{reconcile as reconcile_shard, release_shards_if_terminating},
-    triggers::{changed_shards, reconcile_triggers},
+    triggers::changed_shards,
 };
 
 /// Provides the name of a resource kind, for metric labels.

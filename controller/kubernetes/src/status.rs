@@ -3,7 +3,7 @@
 mod readiness;
 
 pub use controller_api::condition_types as kinds;
-use controller_objects::validate::Problem;
+use controller_objects::model::Problem;
 use controller_plan::{Note, recording::ALL_BUSY};
 use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
@@ -91,7 +91,7 @@ fn starts_again(before: &Condition, fact: &Fact, generation: Option<i64>) -> boo
 /// Returns an event for the spec's warnings if their text has changed, so that the same warnings are published only
 /// once.
 #[must_use]
-pub fn new_warnings(old: &[Condition], now: &[Condition]) -> Option<Note> {
+pub(crate) fn new_warnings(old: &[Condition], now: &[Condition]) -> Option<Note> {
     let warning_text = |conditions: &[Condition]| {
         let condition = conditions.iter().find(|one| one.type_ == kinds::WARNINGS && one.status == "True");
         condition.map(|one| one.message.clone())

@@ -22,7 +22,6 @@ pub use self::{
         recorder_revision,
     },
     jitsi::{jitsi, routers},
-    mounts::{of_proxies as proxy_mounts, of_shard as shard_mounts},
     objects::{JitsiObjects, ShardObjects},
     secrets::Secrets,
     shard::{ShardInput, shard, shared_env, signalling_revision, spec_revision},
@@ -37,7 +36,6 @@ pub use crate::{
             stress::packet_capacity,
         },
         media_router::objects::routed_bridges,
-        shared::JAVA_OPTIONS,
         web::objects::add_replicas as add_web_replicas,
     },
     model::Component,
@@ -47,11 +45,9 @@ pub use crate::{
         input::JitsiInput,
         labels::{controller_selector, jitsi_selector, name},
         object::{Kinds, Object, checksum},
-        secrets::{ADMIN_TOKEN_KEY, JitsiSecrets, MESH_KEY_KEY},
+        secrets::{ADMIN_TOKEN_KEY, JitsiSecrets},
     },
 };
 
 #[cfg(test)]
 pub(crate) mod tests;
-
-pub use crate::webhook::Webhook;

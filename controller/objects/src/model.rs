@@ -24,16 +24,15 @@ use k8s_openapi::{
 use kube::{Resource, ResourceExt};
 
 pub(crate) use self::overlay::Overlay;
-pub use self::{
-    bridges::{BridgesModel, MediaModel, Strategy},
-    component::Component,
+pub use self::{bridges::Strategy, component::Component, recorders::RecordersModel, visitors::VisitorsModel};
+pub(crate) use self::{
+    bridges::{BridgesModel, MediaModel},
     outside::OutsideModel,
     overlay::Overlays,
     pod::PodModel,
-    recorders::{BucketModel, JigasiModel, RecordersModel},
+    recorders::{BucketModel, JigasiModel},
     services::{EtherpadModel, ServicesModel, SubtitlesModel, SubtitlesServerModel},
     turn::TurnServerModel,
-    visitors::VisitorsModel,
 };
 
 /// A validation error or warning.

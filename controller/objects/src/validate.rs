@@ -14,16 +14,10 @@ pub use self::{
     jitsi::jitsi,
     shard::{dependencies, shard},
 };
-pub use crate::{
-    checks::{
-        defaults::{Adoption, Defaults, TokenRules},
-        dependency::{Dependency, DependencyKind, Existing},
-        problems::Invalid,
-    },
-    model::{
-        BridgesModel, BucketModel, EdgeModel, GatewayModel, IngressModel, JigasiModel, JitsiModel, NetworkModel, Owner,
-        PodModel, Problem, ProxyModel, RecordersModel, ShardModel, Strategy, WebFile, WebModel,
-    },
+pub use crate::checks::{
+    defaults::{Adoption, Defaults, TokenRules},
+    dependency::{Dependency, DependencyKind, Existing},
+    problems::Invalid,
 };
 
 #[cfg(test)]

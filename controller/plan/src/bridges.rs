@@ -40,8 +40,8 @@ pub use choose::NODE_DRAIN_BLOCKED;
 pub use input::{Bridge, BridgeDrainState, Obstacle, PodPhase, Rules, reason};
 pub use ports::{Port, Ports};
 pub(crate) use release::needed_for_calls;
-pub use release::needed_while_draining;
-pub use state::{BridgeStatus, Counts, MAX_REPORT_AGE, STUCK_TIMEOUT, State};
+pub(crate) use release::needed_while_draining;
+pub use state::{BridgeStatus, Counts, MAX_REPORT_AGE, State};
 
 /// Result of planning one reconcile of a group of bridges.
 #[derive(Clone, Debug, Default, PartialEq)]

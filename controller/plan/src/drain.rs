@@ -17,11 +17,11 @@ use std::time::Duration;
 use controller_api::ShardState;
 use jiff::{SignedDuration, Timestamp};
 
-pub use self::deadline::{evacuation, evacuation_since};
+pub use self::deadline::evacuation_since;
 use super::{Note, count, elapsed, format_duration};
 
 /// Time for which a shard must be observed quiet, with no conference and no tunnel, before it counts as drained.
-pub const QUIET_PERIOD: Duration = Duration::from_secs(15);
+pub(crate) const QUIET_PERIOD: Duration = Duration::from_secs(15);
 /// Time for which a shard with idle pins must be quiet before it is marked `down`. If a participant's request has just
 /// pinned a room, a tunnel or a conference appears within this time.
 const IDLE_PIN_TIMEOUT: Duration = Duration::from_secs(30);

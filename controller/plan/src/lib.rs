@@ -77,7 +77,7 @@ pub fn count(number: u64, singular: &str) -> String {
 }
 
 /// Formats a duration: `4h`, `1h30m`, `45s`.
-pub fn format_duration(duration: Duration) -> String {
+pub(crate) fn format_duration(duration: Duration) -> String {
     let seconds = duration.as_secs();
     let parts = [(seconds / 3600, "h"), (seconds / 60 % 60, "m"), (seconds % 60, "s")];
     let text: String =

@@ -42,12 +42,12 @@ use super::{
 pub const REPORT_TIMEOUT: Duration = Duration::from_secs(180);
 /// Time after which a pod that never became ready counts as stuck. Pulling the image and starting Chrome take less
 /// time than this.
-pub const STARTUP_TIMEOUT: Duration = Duration::from_secs(600);
+pub(crate) const STARTUP_TIMEOUT: Duration = Duration::from_secs(600);
 /// Time that an unhealthy recorder gets to recover.
-pub const UNHEALTHY_TIMEOUT: Duration = Duration::from_secs(300);
+pub(crate) const UNHEALTHY_TIMEOUT: Duration = Duration::from_secs(300);
 /// Time after which a busy recorder without a session has failed to start recording. A session starts once all webhook
 /// subscribers have responded, which can take 2 s.
-pub const SESSION_START_TIMEOUT: Duration = Duration::from_secs(30);
+pub(crate) const SESSION_START_TIMEOUT: Duration = Duration::from_secs(30);
 /// Deletion grace period, in seconds, for a recorder that has no recording to finish. The pod's own grace period is
 /// long enough for a whole recording, so a container that hangs would otherwise keep the pod for that long.
 pub const SHORT_GRACE_SECS: u32 = 60;

@@ -12,10 +12,10 @@ use super::{drain::Progress, elapsed};
 /// is marked down, the proxies close its tunnels and every participant's page reloads. A quick container restart should
 /// not cause that. But the shard must be marked down eventually, because clients that give up on it by themselves are
 /// otherwise routed back to it indefinitely.
-pub const OCCUPIED_OUTAGE_TIMEOUT: Duration = Duration::from_secs(8);
+pub(crate) const OCCUPIED_OUTAGE_TIMEOUT: Duration = Duration::from_secs(8);
 /// Time for which a shard without conferences may lack a component before it is marked down. This covers a container
 /// restart or the replacement of the shard's only bridge.
-pub const IDLE_OUTAGE_TIMEOUT: Duration = Duration::from_secs(30);
+pub(crate) const IDLE_OUTAGE_TIMEOUT: Duration = Duration::from_secs(30);
 /// Time for which Jicofo may have no usable bridge, although bridge pods are ready, before the shard is marked down. If
 /// a bridge responds slowly to health checks, Jicofo avoids it for a minute but does not move its participants.
 const BRIDGE_AVOIDED_TIMEOUT: Duration = Duration::from_secs(90);
@@ -54,7 +54,7 @@ impl ComponentHealth {
     /// Returns whether conferences fail in a way that HTTP requests to the shard do not reveal: Jicofo is unavailable,
     /// or Prosody is available but no bridge is.
     #[must_use]
-    pub fn is_cut(self) -> bool {
+    pub(crate) fn is_cut(self) -> bool {
         !self.jicofo || (self.prosody && !self.bridges)
     }
 

@@ -8,7 +8,7 @@ use controller_plan::scaling::{Change, ScaleCause};
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
-pub use self::response::{group_audit, instance_records};
+pub(crate) use self::response::{group_audit, instance_records};
 
 /// Maximum number of items per group.
 pub const LIMIT: usize = 200;

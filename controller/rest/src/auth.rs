@@ -15,9 +15,10 @@ use axum::{
 };
 use controller_objects::jwt::{Claims, Rules};
 
+pub(crate) use self::{keys::KeyError, sidecars::SidecarAccess};
 pub use self::{
-    keys::{Fetch, KeyError, KeyServer, http as key_server},
-    sidecars::{SidecarAccess, SidecarArgs},
+    keys::{Fetch, KeyServer, http as key_server},
+    sidecars::SidecarArgs,
 };
 
 /// Source of the public keys.

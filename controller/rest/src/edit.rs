@@ -194,7 +194,7 @@ pub fn configuration(mut own: GroupSpec, body: &Value) -> Result<GroupSpec, Refu
 }
 
 /// Applies the body of `POST …/actions/launch-protected`.
-pub fn launch_protected(
+pub(crate) fn launch_protected(
     group: &ScalingGroup,
     mut own: GroupSpec,
     body: &Value,

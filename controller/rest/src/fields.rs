@@ -41,7 +41,7 @@ impl<'a> Fields<'a> {
     }
 
     /// Like [`Fields::part`], but reads the values from `replacement` if that is an object.
-    pub fn part_as(&mut self, field: &str, replacement: Option<&'a Value>) -> Option<Fields<'a>> {
+    pub(crate) fn part_as(&mut self, field: &str, replacement: Option<&'a Value>) -> Option<Fields<'a>> {
         let part = self.part(field)?;
         Some(match replacement.and_then(Value::as_object) {
             Some(map) => Fields { map, ..part },
@@ -121,7 +121,7 @@ impl<'a> Fields<'a> {
     }
 
     /// Reads a required integer.
-    pub fn needed_int(&mut self, field: &str, range: RangeInclusive<i64>) -> i32 {
+    pub(crate) fn needed_int(&mut self, field: &str, range: RangeInclusive<i64>) -> i32 {
         let min = i32::try_from(*range.start()).unwrap_or_default();
         if !self.has(field) {
             self.wrong(field, INVALID_NUMBER_MESSAGE);
@@ -171,7 +171,7 @@ impl<'a> Fields<'a> {
     }
 
     /// Reads an optional array of integers.
-    pub fn ints(&mut self, field: &str, range: RangeInclusive<i64>, message: &str) -> Option<Vec<i32>> {
+    pub(crate) fn ints(&mut self, field: &str, range: RangeInclusive<i64>, message: &str) -> Option<Vec<i32>> {
         let list = self.non_null(field)?.as_array();
         let numbers = list.map(|list| {
             list.iter()

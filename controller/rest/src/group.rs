@@ -7,7 +7,7 @@ use serde_json::{Map, Value};
 use super::wire::{Group, ScalingOptions, ScheduleAnswer};
 
 /// Key in `kept` that stores the unsupported options of schedule periods, by period name.
-pub const KEPT_PERIODS: &str = "scheduledScalingPeriods";
+pub(crate) const KEPT_PERIODS: &str = "scheduledScalingPeriods";
 
 /// A group of pods or machines.
 #[derive(Clone, Debug)]
@@ -41,7 +41,7 @@ pub struct Fallbacks {
 
 impl ScalingGroup {
     /// Returns the group as the REST API presents it.
-    pub fn to_wire(&self) -> Group {
+    pub(crate) fn to_wire(&self) -> Group {
         let kept = self.kept();
         let model = &self.model;
         let fallbacks = &self.fallbacks;

@@ -16,10 +16,10 @@ use super::backend::{Backend, Platform};
 use crate::metrics::RestMetrics;
 
 /// Maximum number of requests in flight.
-pub const MAX_CONCURRENT_REQUESTS: usize = 256;
+pub(crate) const MAX_CONCURRENT_REQUESTS: usize = 256;
 /// Timeout of a request. Each API server call may take ten seconds, and more than two slow calls in one request are
 /// rare.
-pub const REQUEST_TIMEOUT: Duration = Duration::from_secs(20);
+pub(crate) const REQUEST_TIMEOUT: Duration = Duration::from_secs(20);
 
 fn retry_later(code: StatusCode, why: &str) -> Response {
     (code, [(header::RETRY_AFTER, "5")], Json(json!({"save": false, "error": why}))).into_response()

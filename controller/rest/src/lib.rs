@@ -14,7 +14,7 @@ pub mod fields;
 pub mod group;
 mod groups;
 mod health;
-pub mod layers;
+mod layers;
 pub mod metrics;
 pub mod openapi;
 pub mod refusal;

@@ -214,7 +214,7 @@ impl RestMetrics {
     }
 
     /// Counts a request to the key server.
-    pub fn asked_for_key(&self, result: &str) {
+    pub(crate) fn asked_for_key(&self, result: &str) {
         self.keys.with_label_values(&[result]).inc();
     }
 

@@ -99,7 +99,7 @@ pub struct ScalingOptions {
 #[derive(JsonSchema)]
 #[serde(transparent)]
 #[allow(dead_code, reason = "only its schema is used")]
-pub struct Schedule(ScheduleSpec);
+pub(crate) struct Schedule(ScheduleSpec);
 
 /// Response of `GET …/scheduled-scaling`.
 #[derive(Clone, Debug, PartialEq, Serialize, JsonSchema)]
@@ -213,7 +213,7 @@ fn null_if_empty<S: Serializer>(text: &str, serializer: S) -> Result<S::Ok, S::E
 /// Response of `GET …/group-audit`.
 #[derive(Clone, Debug, PartialEq, Serialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
-pub struct GroupAudit {
+pub(crate) struct GroupAudit {
     /// Time at which instances were last created or removed, or `unknown`.
     pub last_launcher_run: String,
     /// Time of the last change to the desired count, or `unknown`.
@@ -231,7 +231,7 @@ pub struct GroupAudit {
 /// A change to the desired count.
 #[derive(Clone, Debug, PartialEq, Serialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
-pub struct AutoScalerItem {
+pub(crate) struct AutoScalerItem {
     /// Time of the change.
     pub timestamp: String,
     /// Type of the change: `increaseDesiredCount`, `decreaseDesiredCount` or `scheduledScaling`.
@@ -252,7 +252,7 @@ pub struct AutoScalerItem {
 /// A creation or removal of instances.
 #[derive(Clone, Debug, PartialEq, Serialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
-pub struct LauncherItem {
+pub(crate) struct LauncherItem {
     /// Time of the action.
     pub timestamp: String,
     /// Type of the action: `scaleUp` or `scaleDown`.
@@ -268,7 +268,7 @@ pub struct LauncherItem {
 /// Audit record of one instance in `GET …/instance-audit`.
 #[derive(Clone, Debug, PartialEq, Serialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
-pub struct InstanceAudit {
+pub(crate) struct InstanceAudit {
     /// Name of the pod, or ID of the machine.
     pub instance_id: String,
     /// Creation time. This and the other times are `unknown` if they were not recorded.

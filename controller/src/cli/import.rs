@@ -6,8 +6,8 @@ use controller_import::{Accepted, Access};
 use controller_objects::{
     checks::variables::{UNKNOWN, may_be_true},
     components::prosody::login::{Environment, TOKEN_METHODS},
-    model::{JitsiModel, ShardModel},
-    validate::{self, Defaults, Problem},
+    model::{JitsiModel, Problem, ShardModel},
+    validate::{self, Defaults},
 };
 use serde_json::{Value, json};
 

@@ -5,7 +5,7 @@ use std::{fmt::Debug, time::Duration};
 use common::{backoff::Backoff, error::error_chain};
 use controller_api::{JITSI_LABEL, Jitsi, JitsiShard, SHARD_LABEL};
 use controller_kubernetes::{
-    apply::{self, ownership, scoped},
+    apply::{ownership, scoped},
     kube_client::cache::{WatchCache, plural},
     reconcile::Context,
 };
@@ -76,7 +76,7 @@ impl Watches<'_> {
         let client = &self.context.client;
 
         let managed = watcher::Config::default().labels(&build::controller_selector());
-        let owned = apply::owned_kinds(build::Kinds { pod_monitor: true, http_route: true });
+        let owned = controller_objects::kinds::owned_kinds(build::Kinds { pod_monitor: true, http_route: true });
         let owned = owned.iter().filter(|gvk| !matches!(&*gvk.kind, "ConfigMap" | "Secret")).map(ApiResource::from_gvk);
         let owned = owned.chain([ApiResource::erase::<Pod>(&())]).map(|resource| (resource, managed.clone()));
         let others =

@@ -4,9 +4,9 @@
 use std::{collections::BTreeMap, time::Duration};
 
 use controller_api::{GroupKind, Jitsi, JitsiShard, ShardState};
-use controller_kubernetes::apply::contains;
 use controller_objects::{
     build::{self, InstanceSettings, JitsiInput, JitsiSecrets, Kinds, Object, RecorderSettings, Secrets, ShardInput},
+    contains::contains,
     validate::{self, Defaults},
 };
 use kube::Client;

@@ -3,7 +3,7 @@
 
 use controller_api::{GroupKind, GroupStatus, Phase};
 use controller_rest::{
-    audit::{self, Entry, Item},
+    audit::{Entry, Item},
     metrics::GroupSample,
 };
 use jiff::Timestamp;
@@ -64,7 +64,9 @@ async fn bridges_scale_up_under_load_and_down_afterwards() {
     // Every step appears in the audit log and in the leader's metrics.
     let summaries = fixture
         .eventually("the deletion is in the audit log", async || {
-            let items = audit::items(&fixture.client(), &fixture.shard().await, GroupKind::Jvb).await.unwrap();
+            let items = controller_kubernetes::audit::items(&fixture.client(), &fixture.shard().await, GroupKind::Jvb)
+                .await
+                .unwrap();
             let has_ended = items.iter().any(|item| matches!(item.entry, Entry::Ended { .. }));
             let summaries: Vec<_> = items.into_iter().map(|item| summarize(item.entry)).collect();
             if has_ended { Ok(summaries) } else { Err(format!("{summaries:?}")) }
@@ -183,11 +185,11 @@ async fn concurrent_audit_appends_are_all_kept() {
             vec![Item { at: Timestamp::from_second(1_800_000_000 + number).unwrap(), entry }]
         })
         .collect();
-    let write = |item| audit::append(&client, None, &shard, GroupKind::Jvb, item);
+    let write = |item| controller_kubernetes::audit::append(&client, None, &shard, GroupKind::Jvb, item);
     let (first, second, third) = tokio::join!(write(&entries[0]), write(&entries[1]), write(&entries[2]));
     for written in [first, second, third] {
         written.unwrap();
     }
-    let kept = audit::items(&client, &shard, GroupKind::Jvb).await.unwrap();
+    let kept = controller_kubernetes::audit::items(&client, &shard, GroupKind::Jvb).await.unwrap();
     assert_eq!(kept, entries.concat());
 }

@@ -12,7 +12,6 @@ use std::{
 };
 
 use controller_api::{Jitsi, JitsiShard};
-use controller_kubernetes::apply;
 use controller_objects::build::Kinds;
 use kube::api::ApiResource;
 use serde_json::{Value, json};
@@ -153,7 +152,7 @@ async fn normalized_objects(kit: &TestController) -> State {
         !kit.versions().await.keys().any(|name| name.contains("jitsi-sample-1"))
     })
     .await;
-    let kinds = apply::owned_kinds(Kinds::default());
+    let kinds = controller_objects::kinds::owned_kinds(Kinds::default());
     let mut all = State::new();
     for name in kit.versions().await.into_keys() {
         let (kind, object) = name.split_once('/').unwrap();

@@ -15,7 +15,7 @@ use std::{
 use controller::server::lead;
 use controller_api::{Jitsi, JitsiShard, JitsiStatus, Phase};
 use controller_kubernetes::{
-    apply::{self, LiveObjects},
+    apply::LiveObjects,
     events::Events,
     lease::{Elector, KubeLease, Leadership, Timing},
     metrics::{LoadSample, Metrics},
@@ -344,7 +344,7 @@ impl TestController {
     /// Returns the version of every object that the controller manages.
     pub(crate) async fn versions(&self) -> BTreeMap<String, String> {
         let mut all = BTreeMap::new();
-        let kinds = apply::owned_kinds(Kinds::default());
+        let kinds = controller_objects::kinds::owned_kinds(Kinds::default());
         let live = LiveObjects::list(&self.client(), self.namespace(), &kinds, "app.kubernetes.io/part-of=jitsi")
             .await
             .unwrap();
@@ -452,7 +452,7 @@ pub(crate) fn rest(
         namespace: Some(namespace.to_owned()),
         metrics: Arc::new(Metrics::new()),
         defaults,
-        guard: rest::auth::Guard::Open,
+        guard: controller_rest::auth::Guard::Open,
         settings: rest::Settings::default(),
         clock,
     });

@@ -33,13 +33,13 @@ pub(crate) use builtin::{default_script, random_script};
 use crate::launch::ShardState;
 
 /// Maximum duration of a script.
-pub const MAX_LENGTH: Duration = Duration::from_secs(3_600);
+pub(crate) const MAX_LENGTH: Duration = Duration::from_secs(3_600);
 /// Maximum number of steps in a script.
-pub const MAX_STEPS: usize = 1_000;
+pub(crate) const MAX_STEPS: usize = 1_000;
 /// Maximum index of a replica or shard.
 pub const MAX_NODES: usize = 64;
 /// Maximum number of rooms in one flood.
-pub const MAX_FLOOD: u32 = 100_000;
+pub(crate) const MAX_FLOOD: u32 = 100_000;
 
 /// The target of a fault. Replicas and shards are numbered from 1.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]

@@ -18,7 +18,7 @@ use frame::Mac;
 use relay::Relay;
 
 /// Name of the device that connects a namespace to this network.
-pub const DEVICE: &str = "air0";
+pub(crate) const DEVICE: &str = "air0";
 /// Name of the bridge in the hub namespace, used only with the kernel's netem.
 const BRIDGE: &str = "air";
 

@@ -48,7 +48,7 @@ pub struct ChaosRun {
 
 impl ChaosRun {
     /// Maximum number of violations that are stored with details.
-    pub const MAX_VIOLATIONS: usize = 1_000;
+    pub(crate) const MAX_VIOLATIONS: usize = 1_000;
 
     /// Returns whether the run passed. A run without any session proves nothing, so it fails.
     pub fn passed(&self) -> bool {

@@ -5,13 +5,13 @@
 pub const SHARD_HEADER: &str = "x-stub-shard";
 
 /// Header in which Jitsi's web server names the shard; see [`super::StubOptions::jitsi_header`].
-pub const JITSI_HEADER: &str = "x-jitsi-shard";
+pub(crate) const JITSI_HEADER: &str = "x-jitsi-shard";
 
 /// Query parameter that sets the size of the response body, up to [`MAX_RESPONSE_BYTES`].
 pub(crate) const RESPONSE_SIZE_PARAM: &str = "bytes";
 
 /// If this is the first message in a tunnel, the stub replies with its name instead of an echo.
-pub const WHO: &str = "who";
+pub(crate) const WHO: &str = "who";
 
 /// Maximum size of a response body that a client can request.
 pub(super) const MAX_RESPONSE_BYTES: usize = 5_000_000;

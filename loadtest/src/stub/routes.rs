@@ -29,9 +29,9 @@ pub(super) async fn respond(
     tunnels: &mpsc::Sender<OnUpgrade>,
 ) -> Response<Body> {
     state.record_request(parameter(request.uri().query().unwrap_or_default(), "room"));
-    let (delay, failure, health, prosody, jitsi_header) = {
+    let (delay, failure, prosody, jitsi_header) = {
         let settings = state.settings();
-        (settings.delay, settings.failure, settings.health, settings.prosody, settings.jitsi_header)
+        (settings.delay, settings.failure, settings.prosody, settings.jitsi_header)
     };
     if !delay.is_zero() {
         tokio::time::sleep(delay).await;
@@ -41,7 +41,7 @@ pub(super) async fn respond(
         None if !prosody && is_prosody_path(request.uri().path()) => {
             plain(StatusCode::BAD_GATEWAY, "Prosody is down\n")
         }
-        None => route(request, state, health, tunnels).await,
+        None => route(request, state, tunnels).await,
     };
     response.headers_mut().insert(SHARD_HEADER, state.header.clone());
     if jitsi_header {
@@ -50,12 +50,7 @@ pub(super) async fn respond(
     response
 }
 
-async fn route(
-    request: Request<Incoming>,
-    state: &State,
-    health: StatusCode,
-    tunnels: &mpsc::Sender<OnUpgrade>,
-) -> Response<Body> {
+async fn route(request: Request<Incoming>, state: &State, tunnels: &mpsc::Sender<OnUpgrade>) -> Response<Body> {
     let path = request.uri().path().to_owned();
     let name = &state.name;
     // Route by the last path segment, because a tenant may precede the endpoint.
@@ -69,9 +64,7 @@ async fn route(
         "config.js" => {
             typed("application/javascript", format!("var config = {{ deploymentInfo: {{ shard: '{name}' }} }};\n"))
         }
-        _ if matches!(path.as_str(), "/about/health" | "/_health") => {
-            plain(health, if health.is_success() { "OK" } else { "NOT_OK" })
-        }
+        _ if matches!(path.as_str(), "/about/health" | "/_health") => plain(StatusCode::OK, "OK"),
         "_unlock" => {
             let bytes = parameter(request.uri().query().unwrap_or_default(), RESPONSE_SIZE_PARAM);
             let bytes = bytes.and_then(|bytes| bytes.parse::<usize>().ok()).filter(|&bytes| bytes <= ZEROS.len());

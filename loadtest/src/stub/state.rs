@@ -18,7 +18,6 @@ pub(super) const MAX_ROOMS: usize = 100_000;
 pub(super) struct Settings {
     pub(super) delay: Duration,
     pub(super) failure: Option<StatusCode>,
-    pub(super) health: StatusCode,
     pub(super) prosody: bool,
     pub(super) agent: String,
     pub(super) jitsi_header: bool,
@@ -55,7 +54,6 @@ impl State {
             settings: Mutex::new(Settings {
                 delay: Duration::ZERO,
                 failure: None,
-                health: StatusCode::OK,
                 prosody: true,
                 agent: "up ready 100%".to_owned(),
                 jitsi_header,

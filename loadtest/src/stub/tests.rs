@@ -70,9 +70,8 @@ async fn settings_change_at_runtime() {
     assert_eq!((response.status().as_u16(), header(&response, JITSI_HEADER)), (502, None));
     assert_eq!(header(&response, SHARD_HEADER), Some("a"));
     stub.set_failure(None);
-    stub.set_health(StatusCode::SERVICE_UNAVAILABLE);
     stub.set_prosody(false);
-    assert_eq!([status("/about/health").await, status("/_unlock").await, status("/http-bind").await], [503, 200, 502]);
+    assert_eq!([status("/about/health").await, status("/_unlock").await, status("/http-bind").await], [200, 200, 502]);
     stub.set_delay(Duration::from_millis(80));
     let before = tokio::time::Instant::now();
     status("/").await;

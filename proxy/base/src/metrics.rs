@@ -501,9 +501,3 @@ pub fn as_gauge(count: usize) -> i64 {
 fn unknown_name() -> ShardName {
     ShardName::new("unknown").expect("invariant: a valid name")
 }
-
-/// Returns the label value of a kind of health check.
-#[must_use]
-pub fn probe_name(probe: ProbeKind) -> &'static str {
-    probe.as_str()
-}

@@ -109,7 +109,7 @@ pub fn read_chain(path: &Path) -> Result<Vec<CertificateDer<'static>>, Certifica
 ///
 /// # Errors
 /// Fails if the file is missing, too large, not PEM, or contains no key.
-pub fn read_key(path: &Path) -> Result<PrivateKeyDer<'static>, CertificateError> {
+pub(crate) fn read_key(path: &Path) -> Result<PrivateKeyDer<'static>, CertificateError> {
     PrivateKeyDer::from_pem_slice(&read(path)?).map_err(|error| match error {
         pem::Error::NoItemsFound => CertificateError::NoKey,
         other => CertificateError::Pem(other),

@@ -21,40 +21,40 @@ const fn secs(n: u64) -> Duration {
 /// The proxy listens on all IPv6 and IPv4 interfaces, on the conventional unprivileged HTTP port.
 pub const LISTEN: SocketAddr = SocketAddr::new(IpAddr::V6(Ipv6Addr::UNSPECIFIED), 8080);
 /// Every browser with WebRTC supports at least TLS 1.2.
-pub const TLS_MIN_VERSION: TlsVersion = TlsVersion::Tls12;
+pub(crate) const TLS_MIN_VERSION: TlsVersion = TlsVersion::Tls12;
 /// With HTTP/2, a browser loads the page's many files over one connection instead of six.
 pub const HTTP2: bool = true;
 /// The idle timeout of a relayed connection exceeds an hour, because a TURN client without media may be silent until it
 /// refreshes its allocation, which lasts up to an hour (RFC 8656 §7.2).
 pub const RELAY_IDLE: Duration = secs(65 * 60);
 /// One worker per core.
-pub const THREADS: usize = 0;
+pub(crate) const THREADS: usize = 0;
 
 /// The JVB's default media port, which firewalls already allow.
 pub const MEDIA_PORT: u16 = 10_000;
 /// The media router listens on all IPv6 and IPv4 interfaces.
-pub const MEDIA_LISTEN: SocketAddr = SocketAddr::new(IpAddr::V6(Ipv6Addr::UNSPECIFIED), MEDIA_PORT);
+pub(crate) const MEDIA_LISTEN: SocketAddr = SocketAddr::new(IpAddr::V6(Ipv6Addr::UNSPECIFIED), MEDIA_PORT);
 /// Pod label in which roompin-controller stores a bridge's name.
 pub const MEDIA_LABEL: &str = "apps.jit.si/media";
 /// Time for which a bridge is kept after DNS or the `roompin-controller machines` process stops listing it. It covers
 /// several reports of the bridge's sidecar, because a restarted process lists a bridge only after the next report.
-pub const BRIDGE_HOLD_DOWN: Duration = secs(300);
+pub(crate) const BRIDGE_HOLD_DOWN: Duration = secs(300);
 /// The `roompin-controller machines` process is polled often for new bridges, because a bridge gets conferences as soon
 /// as it has joined a shard.
-pub const MACHINES_POLL_INTERVAL: Duration = secs(2);
+pub(crate) const MACHINES_POLL_INTERVAL: Duration = secs(2);
 /// The flow limit exceeds the number of participants that the network interface of one machine can serve.
-pub const MAX_FLOWS: usize = 20_000;
+pub(crate) const MAX_FLOWS: usize = 20_000;
 /// Maximum number of unconfirmed (`asking`) media flows per source address. A new flow is unconfirmed for only one
 /// round trip, so this is enough for a school behind one address.
-pub const SOURCE_ASKING: usize = 256;
+pub(crate) const SOURCE_ASKING: usize = 256;
 /// The media drain timeout matches the time that the controller waits for a bridge's conferences to end.
-pub const MEDIA_DRAIN: Duration = secs(4 * 3600);
+pub(crate) const MEDIA_DRAIN: Duration = secs(4 * 3600);
 
 /// The timeout for a request head matches the `timeout http-request` in HAProxy's guides: long enough for any browser,
 /// and short enough to limit Slowloris attacks.
-pub const HEAD_TIMEOUT: Duration = secs(10);
+pub(crate) const HEAD_TIMEOUT: Duration = secs(10);
 /// The size limit matches HAProxy's `tune.bufsize`, so that this proxy accepts every request head that HAProxy accepts.
-pub const HEAD_MAX_BYTES: usize = 16 * 1024;
+pub(crate) const HEAD_MAX_BYTES: usize = 16 * 1024;
 /// The keep-alive timeout is longer than the idle timeout of load balancers (ingress-nginx and ALB 60 s, Traefik 90 s).
 /// The client should close first; otherwise a request can race with the close.
 pub const KEEPALIVE: Duration = secs(95);
@@ -62,9 +62,9 @@ pub const KEEPALIVE: Duration = secs(95);
 /// a meeting sends a request only every one to two minutes. No request is lost, because the proxy sends GOAWAY first.
 pub(crate) const HTTP2_KEEPALIVE: Duration = secs(10);
 /// The body timeout matches nginx's `client_body_timeout` and is long enough for a short loss of mobile coverage.
-pub const BODY_TIMEOUT: Duration = secs(60);
+pub(crate) const BODY_TIMEOUT: Duration = secs(60);
 /// The minimum body rate matches Apache's `MinRate=500`, a tenth of the speed of a dial-up modem.
-pub const BODY_RATE: u32 = 500;
+pub(crate) const BODY_RATE: u32 = 500;
 /// The write timeout applies to each 64 KiB of a response, so even a client far slower than a dial-up modem meets it.
 pub const WRITE_TIMEOUT: Duration = secs(60);
 /// The connection limit is far above the needs of one Jitsi region. This many idle tunnels take about 60 MB, at 1.2 KiB
@@ -88,13 +88,13 @@ pub(crate) const SHARED_ADDRESS_SPACE: IpNet = IpNet::V4(Ipv4Net::new_assert(Ipv
 pub const ROOM_PARAMETER: &str = "room";
 /// A pin lasts long enough to survive page reloads, reconnects and a network outage. Pins with open tunnels do not
 /// expire.
-pub const PIN_TTL: Duration = secs(10 * 60);
+pub(crate) const PIN_TTL: Duration = secs(10 * 60);
 /// This many pins take at most 58 MB.
 pub const MAX_PINS: usize = 1_000_000;
 
 /// The idle timeout matches HAProxy's usual `timeout tunnel`. XMPP clients ping every 10 s, so only dead tunnels time
 /// out.
-pub const TUNNEL_IDLE: Duration = secs(60 * 60);
+pub(crate) const TUNNEL_IDLE: Duration = secs(60 * 60);
 /// The buffer holds a few hundred XMPP stanzas. In the worst case, every slow tunnel uses two such buffers, one per
 /// direction.
 pub const TUNNEL_BUFFER_MAX_BYTES: usize = 64 * 1024;
@@ -104,7 +104,7 @@ pub const HANDSHAKE_TIMEOUT: Duration = secs(10);
 /// The connect timeout allows for several lost SYNs within a data centre.
 pub const CONNECT_TIMEOUT: Duration = secs(2);
 /// HAProxy's `retries 3`.
-pub const CONNECT_ATTEMPTS: u32 = 3;
+pub(crate) const CONNECT_ATTEMPTS: u32 = 3;
 /// The response timeout exceeds the 60 s for which BOSH holds a request open.
 pub const RESPONSE_TIMEOUT: Duration = secs(65);
 /// The pool holds more idle connections than a worker needs concurrently behind one ingress. The cost of a larger pool
@@ -112,12 +112,12 @@ pub const RESPONSE_TIMEOUT: Duration = secs(65);
 pub const POOL_SIZE: usize = 256;
 /// The pool's idle timeout is below nginx's keep-alive timeout of 60–75 s, so that the shard does not close a
 /// connection just as it is reused.
-pub const POOL_IDLE: Duration = secs(55);
+pub(crate) const POOL_IDLE: Duration = secs(55);
 /// The queue is large enough for the audience of a lecture to join at once. Each queued request holds its connection
 /// and request head.
-pub const QUEUE: usize = 1_000;
+pub(crate) const QUEUE: usize = 1_000;
 /// The queue timeout is roughly the time that a user waits before retrying.
-pub const QUEUE_TIMEOUT: Duration = secs(5);
+pub(crate) const QUEUE_TIMEOUT: Duration = secs(5);
 
 /// The default weight leaves room to give smaller shards a lower weight and larger shards a higher one.
 pub const WEIGHT: u16 = 100;
@@ -135,45 +135,45 @@ pub const RELEASE_LABEL: &str = "apps.jit.si/release";
 /// Service label in which roompin-controller stores a shard's region.
 pub const REGION_LABEL: &str = "apps.jit.si/region";
 /// Kubernetes DNS records have a TTL of 5 s, so querying more than once a second gains nothing.
-pub const MIN_REFRESH: Duration = secs(1);
+pub(crate) const MIN_REFRESH: Duration = secs(1);
 /// A new shard is discovered within this time, regardless of the TTL.
-pub const MAX_REFRESH: Duration = secs(30);
+pub(crate) const MAX_REFRESH: Duration = secs(30);
 
 /// The interval between health checks matches the default of HAProxy's `inter`.
-pub const PROBE_INTERVAL: Duration = secs(2);
+pub(crate) const PROBE_INTERVAL: Duration = secs(2);
 /// The timeout is half the check interval, so that a check ends before the next one starts.
-pub const PROBE_TIMEOUT: Duration = secs(1);
+pub(crate) const PROBE_TIMEOUT: Duration = secs(1);
 /// Consecutive successful checks that mark a shard as up. It matches the default of HAProxy's `rise`.
-pub const RISE: u32 = 2;
+pub(crate) const RISE: u32 = 2;
 /// Consecutive failed checks that mark a shard as down. It matches the default of HAProxy's `fall`.
-pub const FALL: u32 = 3;
+pub(crate) const FALL: u32 = 3;
 /// The grace period is long enough for a web server to restart, and short compared with the 10 to 30 s interruption
 /// caused by moving a room to another shard.
-pub const PROBE_GRACE: Duration = secs(5);
+pub(crate) const PROBE_GRACE: Duration = secs(5);
 /// Path of the HTTP check. The web server forwards it to Prosody, so the check covers both components that a
 /// conference needs.
 pub const BOSH_PATH: &str = "/http-bind";
 /// The status range that HAProxy's `option httpchk` accepts.
-pub const PROBE_EXPECT: (u16, u16) = (200, 399);
+pub(crate) const PROBE_EXPECT: (u16, u16) = (200, 399);
 
 /// The admin port listens only on loopback, because the admin API can move rooms.
 pub const ADMIN_ADDRESS: SocketAddr = SocketAddr::new(IpAddr::V4(Ipv4Addr::LOCALHOST), 9090);
 
 /// A crash loses at most the pins created during one snapshot interval. Writing a million pins takes a fraction of that
 /// interval.
-pub const SNAPSHOT_INTERVAL: Duration = secs(30);
+pub(crate) const SNAPSHOT_INTERVAL: Duration = secs(30);
 
 /// Replicas listen for each other on all interfaces, on the conventional port for gossip protocols.
 pub const CLUSTER_LISTEN: SocketAddr = SocketAddr::new(IpAddr::V6(Ipv6Addr::UNSPECIFIED), 7946);
 /// The claim timeout allows for ten intercontinental round trips. A request is delayed only if it opens a new room and
 /// the replica responsible for that room has just stopped responding. Each queried replica has a third of the timeout
 /// to respond. Delaying a conference is better than splitting it across shards.
-pub const CLAIM_TIMEOUT: Duration = Duration::from_secs(1);
+pub(crate) const CLAIM_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Port 1024 is the port of the `peers` section in both known HAProxy configurations for Jitsi.
 pub const HAPROXY_LISTEN: SocketAddr = SocketAddr::new(IpAddr::V6(Ipv6Addr::UNSPECIFIED), 1024);
 /// The entry limit exceeds the size of the largest known stick table, which has 200,000 entries.
-pub const HAPROXY_MAX_ROOMS: usize = 250_000;
+pub(crate) const HAPROXY_MAX_ROOMS: usize = 250_000;
 
 /// The drain delay gives a typical load balancer time for two health checks.
 pub const DRAIN_DELAY: Duration = secs(5);
@@ -182,14 +182,14 @@ pub const DRAIN_WINDOW: Duration = secs(20);
 
 /// After an in-place upgrade, the old process keeps its tunnels for longer than most conferences last. Clients that
 /// remain after this time are asked to reconnect.
-pub const UPGRADE_WINDOW: Duration = secs(60 * 60);
+pub(crate) const UPGRADE_WINDOW: Duration = secs(60 * 60);
 
 /// Logs notable events, without debug output.
 pub const LOG_LEVEL: &str = "info";
 /// Directory of Let's Encrypt, which issues certificates without prior registration.
-pub const ACME_DIRECTORY: &str = "https://acme-v02.api.letsencrypt.org/directory";
+pub(crate) const ACME_DIRECTORY: &str = "https://acme-v02.api.letsencrypt.org/directory";
 /// `tls.acme.challenge`: every authority offers HTTP-01.
-pub const ACME_CHALLENGE: crate::AcmeChallenge = crate::AcmeChallenge::Http01;
+pub(crate) const ACME_CHALLENGE: crate::AcmeChallenge = crate::AcmeChallenge::Http01;
 
 impl Default for Config {
     /// Returns the configuration of an empty file, which has all defaults but no shards.

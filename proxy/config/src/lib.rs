@@ -51,6 +51,7 @@ mod x509;
 
 use std::net::SocketAddr;
 
+pub(crate) use self::relays::Passthrough;
 pub use self::{
     acme::{Acme, AcmeChallenge, ExternalAccount},
     address::loops_back_to,
@@ -58,14 +59,14 @@ pub use self::{
     front::{Front, Rejoin, Tunnels},
     haproxy::{Haproxy, HaproxyKey, HaproxyPeer, HaproxyServer, HaproxyServerKey},
     haproxy_names::HaproxyNames,
-    hosts::{Advertise, HostError, Peer},
+    hosts::{Advertise, Peer},
     jitsi::{Jitsi, Login},
     list_file::ListFile,
     load::{Loaded, MAX_FILE_BYTES, check_without_files},
     media::{BridgeSource, MachinesSource, Media},
     probes::{HttpProbe, ProbeTiming, Probes, TcpProbe},
     process::{AccessLog, Admin, Log, LogFormat, Shutdown, Upgrade},
-    relays::{MAX_PASSTHROUGH, Passthrough, Relays, TURN_SERVER},
+    relays::{MAX_PASSTHROUGH, Relays, TURN_SERVER},
     report::{At, ConfigErrors, Finding, report_warnings},
     rooms::{Rooms, Snapshot},
     routes::{Backend, FixedResponse, Forwarding, Redirect, Route, RouteAction},

@@ -93,7 +93,7 @@ pub fn read_token(path: &Path) -> Result<String, SecretError> {
 
 /// Returns whether the file is world-readable. Always `false` on systems without Unix permissions.
 #[must_use]
-pub fn is_world_readable(path: &Path) -> bool {
+pub(crate) fn is_world_readable(path: &Path) -> bool {
     #[cfg(unix)]
     {
         use std::os::unix::fs::PermissionsExt;

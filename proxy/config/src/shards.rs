@@ -61,7 +61,7 @@ impl Shards {
 
     /// Returns whether any shard or discovery source has an agent-check port.
     #[must_use]
-    pub fn has_agents(&self) -> bool {
+    pub(crate) fn has_agents(&self) -> bool {
         self.fixed.iter().any(|shard| shard.agent_port.is_some())
             || self.dns.iter().any(|source| source.agent_port.is_some())
             || self.kubernetes.iter().any(|source| source.agent_port.is_some())

@@ -10,8 +10,8 @@ use tempfile::TempDir;
 use testkit::{repository::assert_matches_golden_file, tls::pem};
 
 use crate::{
-    AccessLog, Advertise, Config, ConfigErrors, HostError, HttpProbe, Loaded, Peer, ProbeTiming, Probes, TcpProbe,
-    defaults, secret,
+    AccessLog, Advertise, Config, ConfigErrors, HttpProbe, Loaded, Peer, ProbeTiming, Probes, TcpProbe, defaults,
+    hosts::HostError, secret,
 };
 
 const SHARD: &str = "shards: {static: [{name: a, address: '10.0.0.1:80'}]}\n";

@@ -40,13 +40,8 @@ use router_core::{
 };
 use tokio::sync::watch;
 
-pub use self::{
-    attendance::Attendance,
-    connection::Status,
-    follow::follow_shards,
-    protocol::Health,
-    store::{Loss, TransferredRecord},
-};
+pub(crate) use self::store::TransferredRecord;
+pub use self::{attendance::Attendance, connection::Status, follow::follow_shards, protocol::Health, store::Loss};
 use self::{
     calls::RefusedCalls,
     connection::Settings,

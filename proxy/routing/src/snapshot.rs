@@ -32,8 +32,9 @@ use tokio::{
     time::{Instant, MissedTickBehavior},
 };
 
+pub(crate) use self::file::LoadError;
 pub use self::{
-    file::{LoadError, replace as replace_file},
+    file::replace as replace_file,
     format::{Decoder, Encoder, FormatError, Header, Sealing, VERSION},
     overrides::OverrideStore,
 };

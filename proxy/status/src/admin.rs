@@ -36,8 +36,7 @@ use axum::{
     routing::{get, post, put},
 };
 use parking_lot::Mutex;
-use proxy_base::readiness::Readiness;
-use proxy_base::{liveness::TASKS, metrics};
+use proxy_base::{liveness::TASKS, metrics, readiness::Readiness};
 use proxy_config::Config;
 use proxy_haproxy::HaproxyHandle;
 use proxy_media::{MediaMetrics, View};

@@ -324,7 +324,7 @@ impl Cluster {
         self.router.opinions(now).into_iter().map(report).collect()
     }
 
-    /// Returns [`Self::tunnels_on`] for all shards that a replica reports, in one pass over the reports.
+    /// Returns the number of tunnels to each shard across all replicas, including this one.
     #[must_use]
     pub fn tunnels_by_shard(&self) -> BTreeMap<ShardName, u32> {
         let mut totals = self.gossip.tunnels.clone();
@@ -333,14 +333,6 @@ impl Cluster {
             *total = total.saturating_add(report.tunnels);
         }
         totals
-    }
-
-    /// Returns the number of tunnels to a shard across all replicas, including this one.
-    #[must_use]
-    pub fn tunnels_on(&self, shard: &ShardName) -> u32 {
-        let others = self.gossip.reports.values().flatten().filter(|report| report.shard == *shard);
-        let own = self.gossip.tunnels.get(shard).copied().unwrap_or(0);
-        others.map(|report| report.tunnels).fold(own, u32::saturating_add)
     }
 }
 

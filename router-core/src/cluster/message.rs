@@ -2,7 +2,7 @@
 
 mod codec;
 
-pub use self::codec::{DecodeError, MAX_MESSAGE};
+pub use self::codec::MAX_MESSAGE;
 
 pub use crate::registry::ShardOverride;
 use crate::{

@@ -11,7 +11,7 @@ use std::{
 use crate::shard::{ShardId, ShardName};
 
 /// Maximum number of shards at one time, including removed shards that pins still refer to.
-pub const MAX_SHARD_NAMES: usize = 4096;
+pub(crate) const MAX_SHARD_NAMES: usize = 4096;
 
 /// Shared reference counts, one for each shard identifier. An instance counts either the pins that refer to each shard,
 /// including ended pins, or the tunnels to each shard.

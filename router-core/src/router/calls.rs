@@ -189,12 +189,6 @@ impl Router {
         applies
     }
 
-    /// Returns the shards that have recently responded to a BOSH request through this process.
-    #[must_use]
-    pub fn shards_with_bosh_calls(&self) -> BTreeSet<ShardId> {
-        self.calls.lock().bosh.keys().map(|(_, shard)| *shard).collect()
-    }
-
     /// Returns whether any room has a tunnel or a recent BOSH request to the shard through this replica.
     #[must_use]
     pub fn has_calls_on(&self, shard: ShardId) -> bool {

@@ -108,7 +108,7 @@ impl Router {
     }
 
     /// Records that `shard` served a room's page through another replica.
-    pub fn page_elsewhere(&self, key: RoomKey, shard: &ShardName, now: Timestamp) {
+    pub(crate) fn page_elsewhere(&self, key: RoomKey, shard: &ShardName, now: Timestamp) {
         if let Some(shard) = self.set.load().by_name(shard.as_str()) {
             self.pages.put(key, shard.id, now);
         }

@@ -3,10 +3,6 @@
 use super::{Router, Slot};
 use crate::{pin::Pin, room::RoomKey, shard_set::ShardSet, table::group::LEAVES, time::Timestamp};
 
-/// Position in a listing of the table. Successive chunks cover ascending ranges of keys.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub struct Cursor(u128);
-
 impl Router {
     /// Returns the pins of one group (first key byte), or of one leaf in it (second key byte), in arbitrary order.
     /// Ended pins are included, but expired pins are not. A pin with local tunnels is reported as last used at `now`.
@@ -36,43 +32,6 @@ impl Router {
 
         let wanted = guard.iter().filter(|(key, _)| leaf(key.leaf()));
         wanted.filter_map(|(key, slot)| Some((key, record(slot, &set, now, ttl)?))).collect()
-    }
-
-    /// Returns the next chunk of up to `max_len` pins (0 is treated as 1), and the cursor for the following chunk, or
-    /// `None` at the end. It lists the same pins as [`Router::pins_of_group`].
-    ///
-    /// A pin that exists throughout the listing is returned exactly once, even if the table changes in between.
-    #[must_use]
-    pub fn next_chunk(&self, cursor: Cursor, max_len: usize, now: Timestamp) -> (Vec<(RoomKey, Pin)>, Option<Cursor>) {
-        let max_len = max_len.max(1);
-        let from = RoomKey(cursor.0);
-        let ttl = self.ttl();
-
-        let mut pins = Vec::new();
-        for group in from.group()..=u8::MAX {
-            let guard = self.table.group(group);
-            let set = self.set.load();
-            let unexpired = guard.iter().filter(|(key, slot)| *key >= from && !slot.is_expired(now, ttl));
-            let mut keys: Vec<_> = unexpired.map(|(key, _)| key).collect();
-
-            let remaining = max_len - pins.len();
-            let mut next = None;
-            if keys.len() > remaining {
-                next = Some(Cursor(keys.select_nth_unstable(remaining).1.0));
-                keys.truncate(remaining);
-            }
-
-            let listed = keys.into_iter().filter_map(|key| {
-                let slot = guard.get(key)?;
-                Some((key, record(slot, &set, now, ttl)?))
-            });
-            pins.extend(listed);
-            if next.is_some() {
-                return (pins, next);
-            }
-        }
-
-        (pins, None)
     }
 
     /// Returns the XOR of the pins' fingerprints for each of the 256 groups. A fingerprint covers the key, epoch, ended

@@ -34,7 +34,7 @@ impl Router {
     /// Placeholders get no vote. A removed shard is included while rooms are pinned to it locally or another replica
     /// reports it as up.
     #[must_use]
-    pub fn opinions(&self, now: Timestamp) -> Vec<(ShardName, bool, u32)> {
+    pub(crate) fn opinions(&self, now: Timestamp) -> Vec<(ShardName, bool, u32)> {
         let registry = self.registry();
         let rooms = |id| self.table.rooms_on(id);
         registry.local_votes(now, |id| rooms(id) > 0).map(|(id, name, down)| (name, down, rooms(id))).collect()

@@ -19,7 +19,7 @@ pub struct LabelError;
 
 impl Label {
     /// Maximum length in bytes, the same as for a Kubernetes label value.
-    pub const MAX_LEN: usize = 63;
+    pub(crate) const MAX_LEN: usize = 63;
 
     /// Validates a label.
     ///

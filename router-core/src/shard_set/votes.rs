@@ -20,7 +20,7 @@ impl Votes {
 
     /// Returns whether at least one replica reports the shard as up.
     #[must_use]
-    pub fn some_say_up(self) -> bool {
+    pub(crate) fn some_say_up(self) -> bool {
         self.down < self.voters
     }
 }

@@ -374,7 +374,7 @@ fn tunnel_counts_of_dead_replica_are_discarded() {
         cluster.input(0, Input::Received { from: dead, message });
     }
     cluster.input(0, Input::LinkDown(dead));
-    assert_eq!(cluster.replicas[0].cluster.tunnels_on(&shard), 0);
+    assert_eq!(cluster.replicas[0].cluster.tunnels_by_shard().get(&shard).copied().unwrap_or(0), 0);
 }
 
 /// A dead shard stays down for all replicas when a new replica has not checked it yet.

@@ -27,7 +27,7 @@ pub fn check(name: &str, head: &str, body: &str) {
 
 /// Like [`check`], for a page with one section for each program. A test can run only its own crate's program, so the
 /// other section is taken from the committed page.
-pub fn check_section(name: &str, head: &str, program: &str, section: &str) {
+pub(crate) fn check_section(name: &str, head: &str, program: &str, section: &str) {
     let committed = fs::read_to_string(path(name)).unwrap_or_default();
     let sections = ["roompin-proxy", "roompin-controller"].map(|each| {
         let existing = committed.split("\n## ").find_map(|section| section.strip_prefix(each)).unwrap_or_default();

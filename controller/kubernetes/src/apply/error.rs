@@ -42,7 +42,7 @@ impl Error {
 
     /// Returns whether the object does not exist.
     #[must_use]
-    pub fn is_not_found(&self) -> bool {
+    pub(crate) fn is_not_found(&self) -> bool {
         self.answer().is_some_and(Status::is_not_found)
     }
 
@@ -55,7 +55,7 @@ impl Error {
     /// Returns whether the object was deleted, replaced or modified after it was read. The next reconcile reads the
     /// object's current state.
     #[must_use]
-    pub fn is_gone(&self) -> bool {
+    pub(crate) fn is_gone(&self) -> bool {
         self.is_not_found() || self.is_conflict()
     }
 
@@ -96,7 +96,7 @@ impl Error {
 
     /// Returns whether the request was rejected because the namespace is terminating.
     #[must_use]
-    pub fn is_namespace_ending(&self) -> bool {
+    pub(crate) fn is_namespace_ending(&self) -> bool {
         let details = self.answer().and_then(|status| status.details.as_ref());
         details.is_some_and(|details| details.causes.iter().any(|cause| cause.reason == "NamespaceTerminating"))
     }
@@ -111,7 +111,7 @@ impl Error {
 
     /// Returns whether the request was skipped because this replica lost leadership, which is not a fault.
     #[must_use]
-    pub fn is_lost(&self) -> bool {
+    pub(crate) fn is_lost(&self) -> bool {
         matches!(self, Self::Refused { source: Refused::NotLeading(_), .. })
     }
 

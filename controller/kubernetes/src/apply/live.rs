@@ -72,7 +72,7 @@ impl LiveObjects {
     ///
     /// # Errors
     /// Fails if a request fails.
-    pub async fn look_for(
+    pub(crate) async fn look_for(
         &mut self,
         client: &Client,
         namespace: &str,
@@ -116,7 +116,7 @@ impl LiveObjects {
 
     /// Returns the object with this kind and name, deserialised as `K`.
     #[must_use]
-    pub fn typed<K: serde::de::DeserializeOwned>(&self, kind: &str, name: &str) -> Option<K> {
+    pub(crate) fn typed<K: serde::de::DeserializeOwned>(&self, kind: &str, name: &str) -> Option<K> {
         serde_json::from_value(serde_json::to_value(self.get(kind, name)?).ok()?).ok()
     }
 

@@ -137,7 +137,7 @@ impl Machine {
 
     /// Returns the end of this candidate's leadership, or `None` if it is not the leader.
     #[must_use]
-    pub fn leads_until(&self) -> Option<Duration> {
+    pub(crate) fn leads_until(&self) -> Option<Duration> {
         self.until
     }
 
@@ -150,7 +150,7 @@ impl Machine {
 
     /// Returns whether `name` is this candidate's identity.
     #[must_use]
-    pub fn is_me(&self, name: &str) -> bool {
+    pub(crate) fn is_me(&self, name: &str) -> bool {
         self.me == name
     }
 

@@ -1,7 +1,5 @@
 //! Reads the state of a recorder from its pod.
 
-use std::net::IpAddr;
-
 use controller_api::{
     BUCKET_ERROR, PROTECTED_UNTIL, RECORDING_OUTCOME, RECORDING_WAITS, SITE_ERROR, STATE_LABEL, TEMPLATE_REVISION,
 };
@@ -128,12 +126,6 @@ pub fn report(pod: &Pod) -> Option<Report> {
     PodView(pod).report()
 }
 
-/// Returns all IP addresses of a pod, or none if the pod has terminated.
-#[must_use]
-pub fn addresses(pod: &Pod) -> Vec<IpAddr> {
-    PodView(pod).assigned_addresses()
-}
-
 /// Returns the phase of a recorder. Unlike a bridge, a recorder counts as starting as soon as it is scheduled, and its
 /// readiness comes from [`unready_since`].
 fn recorder_phase(pod: PodView<'_>) -> PodPhase {
@@ -217,17 +209,5 @@ mod tests {
             PodPhase::Unschedulable("2026-11-21T10:01:00Z".parse().unwrap())
         );
         assert_eq!(recorder(&pod(json!({"phase": "Failed"})), None).pod, PodPhase::Failed);
-    }
-
-    #[test]
-    fn all_addresses_are_returned_unless_pod_has_terminated() {
-        let of = |phase: &str| {
-            addresses(&pod(
-                json!({"phase": phase, "podIP": "10.0.0.1", "podIPs": [{"ip": "10.0.0.1"}, {"ip": "fd00::1"}]}),
-            ))
-        };
-        assert_eq!(of("Running").len(), 3);
-        assert!(of("Running").contains(&"fd00::1".parse().unwrap()));
-        assert!(of("Succeeded").is_empty());
     }
 }

@@ -15,7 +15,7 @@ const MAX_MESSAGE_CHARS: usize = 1000;
 
 /// Summary of the pods of a shard.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct ShardPods {
+pub(crate) struct ShardPods {
     /// IP addresses of the Jicofo pods.
     pub jicofo: Vec<String>,
     /// Time at which the readiness of Prosody or Jicofo last changed.
@@ -42,7 +42,7 @@ impl ShardPods {
     /// Summarises the given pods. `silent_since` is used as the time of the last change if Prosody or Jicofo has no
     /// pod.
     #[must_use]
-    pub fn of(pods: &[Pod], silent_since: Option<Timestamp>, now: Timestamp) -> Self {
+    pub(crate) fn of(pods: &[Pod], silent_since: Option<Timestamp>, now: Timestamp) -> Self {
         let all = || pods.iter().map(PodView);
         let of = |component: &'static str| all().filter(move |pod| pod.component() == Some(component));
 
@@ -82,14 +82,14 @@ impl ShardPods {
     /// also reports zero, but only because it has not discovered the bridges yet. `since` is the time at which Jicofo
     /// started to report zero.
     #[must_use]
-    pub fn has_lost_bridges(&self, since: Option<Timestamp>) -> bool {
+    pub(crate) fn has_lost_bridges(&self, since: Option<Timestamp>) -> bool {
         self.steady || since.is_some_and(|since| since >= self.changed + DEAD_BRIDGE_TTL)
     }
 
     /// Returns the reasons why these components are not ready, in parentheses and with a leading space, so that the
     /// text can be appended to a sentence. The text is empty if Kubernetes reports no reason.
     #[must_use]
-    pub fn reasons<'a>(&self, components: impl Iterator<Item = &'a str>) -> String {
+    pub(crate) fn reasons<'a>(&self, components: impl Iterator<Item = &'a str>) -> String {
         let mut all: Vec<&str> = components.filter_map(|one| self.trouble.get(one)).map(String::as_str).collect();
         all.dedup();
         if all.is_empty() { String::new() } else { format!(" ({})", all.join("; ")) }

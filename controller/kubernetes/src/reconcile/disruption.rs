@@ -9,9 +9,10 @@ use serde_json::{Value, json};
 
 use super::context::Context;
 use crate::{
-    apply::{Error, MANAGER, patching, write},
+    apply::{Error, patching, write},
     observe::PodView,
 };
+use controller_api::MANAGER;
 
 const DO_NOT_DISRUPT: &str = "karpenter.sh/do-not-disrupt";
 /// Annotation that marks a pod whose `do-not-disrupt` annotation the controller has removed. The controller restores

@@ -2,7 +2,7 @@
 //!
 //! A Jitsi does both for all of its recorders, because a recording can outlive the spec and the service of its shard.
 
-use controller_api::{BUCKET, GroupKind};
+use controller_api::{BUCKET, GroupKind, MANAGER};
 use controller_objects::{build, model::ShardModel, resources::references::BUCKET_KEYS_VOLUME};
 use controller_plan::count;
 use jiff::Timestamp;
@@ -12,7 +12,7 @@ use serde_json::json;
 
 use super::Context;
 use crate::{
-    apply::{self, MANAGER, patching, write},
+    apply::{self, patching, write},
     observe::{
         PodView,
         recorder::{bucket_advice, is_at_risk, is_stranded, is_waiting},

@@ -13,11 +13,6 @@ use crate::observe;
 /// Interval at which every Jicofo is polled.
 const POLL_INTERVAL: Duration = Duration::from_secs(2);
 
-/// Polls every Jicofo periodically, and yields an item whenever the shards need to be reconciled.
-pub fn reconcile_triggers(context: Arc<Context>) -> impl Stream<Item = ()> + Send {
-    changed_shards(context).map(drop)
-}
-
 /// Polls every Jicofo periodically, and yields the UIDs of the shards to reconcile: those whose Jicofo has changed its
 /// health or got its first conference, and those whose cordoned nodes or refusal by the proxies have
 /// changed.

@@ -4,8 +4,7 @@ use controller_api::{
     DRAIN_SINCE, GroupKind, PROTECTED_UNTIL, RECONFIGURE_REQUESTED, SHARD_LABEL, SHUTDOWN_REQUESTED, SHUTDOWN_SINCE,
 };
 use controller_plan::report::Report;
-use controller_rest::backend::InstanceState;
-pub use controller_rest::sidecar::state::{SidecarState, sanitize_text};
+use controller_rest::{backend::InstanceState, sidecar::state::SidecarState};
 use jiff::Timestamp;
 use k8s_openapi::api::core::v1::Pod;
 use kube::ResourceExt;
@@ -59,7 +58,7 @@ impl<'a> Instance<'a> {
     /// Returns the earliest of three times: when the shutdown was requested, when the shutdown command was sent, and
     /// when the pod was deleted.
     #[must_use]
-    pub fn end_asked(&self) -> Option<Timestamp> {
+    pub(crate) fn end_asked(&self) -> Option<Timestamp> {
         let deleted = self.0.metadata.deletion_timestamp.as_ref().map(|time| time.0);
         let annotated = [SHUTDOWN_REQUESTED, SHUTDOWN_SINCE].map(|key| self.view().parsed_annotation(key));
         annotated.into_iter().flatten().chain(deleted).min()
@@ -96,7 +95,7 @@ impl<'a> Instance<'a> {
 
     /// Returns the termination time from the pod's container statuses.
     #[must_use]
-    pub fn ended_at(&self) -> Option<Timestamp> {
+    pub(crate) fn ended_at(&self) -> Option<Timestamp> {
         self.view().terminated_at()
     }
 

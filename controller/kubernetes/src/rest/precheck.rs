@@ -35,7 +35,7 @@ impl Precheck {
 
     /// Returns the error response for a webhook request that fails the precheck. Returns `None` if the request passes
     /// or is not for a webhook.
-    pub fn refuse<B>(&self, peer: IpAddr, request: &mut Request<B>) -> Option<Response<Body>> {
+    pub(crate) fn refuse<B>(&self, peer: IpAddr, request: &mut Request<B>) -> Option<Response<Body>> {
         if !request.uri().path().starts_with(PATH_PREFIX) {
             return None;
         }

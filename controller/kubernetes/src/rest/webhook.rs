@@ -28,7 +28,6 @@ use axum::{
 use k8s_openapi::api::core::v1::Pod;
 
 use self::{caller::RecorderOwner, state::WebhookState, tokens::ReplayGuard};
-pub use super::precheck::Precheck;
 use super::{
     Rest,
     precheck::{

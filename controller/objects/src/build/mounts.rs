@@ -14,22 +14,6 @@ use crate::{
     resources::{overlay::stages, wiring::Descriptor},
 };
 
-/// Returns the errors in the volumes, mounts and overlays of a shard's pods.
-pub fn of_shard(model: &ShardModel) -> Vec<Problem> {
-    errors(|problems| check_shard_pods(model, problems))
-}
-
-/// Like [`of_shard`], for the pods that exist once per Jitsi, such as the proxies.
-pub fn of_proxies(model: &JitsiModel) -> Vec<Problem> {
-    errors(|problems| check_jitsi_pods(model, problems))
-}
-
-fn errors(check: impl FnOnce(&mut Problems)) -> Vec<Problem> {
-    let mut problems = Problems::default();
-    check(&mut problems);
-    problems.finish().err().map(|invalid| invalid.0).unwrap_or_default()
-}
-
 /// Checks the volumes, mounts and overlays of a shard's pods.
 pub(crate) fn check_shard_pods(model: &ShardModel, problems: &mut Problems) {
     templates::visit_shard(model, |descriptor, template| {

@@ -80,7 +80,7 @@ impl Existing {
 
 impl Dependency {
     /// Returns the required keys whose values contain a forbidden character. The values themselves are not retained.
-    pub fn unfit(&self, data: &BTreeMap<String, ByteString>) -> BTreeSet<String> {
+    pub(crate) fn unfit(&self, data: &BTreeMap<String, ByteString>) -> BTreeSet<String> {
         let breaks = |value: &ByteString| value.0.iter().any(|byte| self.breaking.as_bytes().contains(byte));
         self.keys.iter().filter(|key| data.get(*key).is_some_and(breaks)).cloned().collect()
     }

@@ -5,6 +5,6 @@ pub(crate) const ADVERTISED: &str = "JVB_ADVERTISE_IPS";
 
 /// The variable for JVM system properties. The controller configures bridges with these properties, which override the
 /// configuration files, so that `custom-jvb.conf` remains free for the user's settings.
-pub const JAVA_OPTIONS: &str = "JDK_JAVA_OPTIONS";
+pub(crate) const JAVA_OPTIONS: &str = "JDK_JAVA_OPTIONS";
 
 pub(crate) const XMPP_PORT: i32 = 5222;

@@ -148,12 +148,12 @@ pub struct Kinds {
 
 impl Kinds {
     /// Returns the group, version and kind of PodMonitor.
-    pub fn pod_monitor_gvk() -> GroupVersionKind {
+    pub(crate) fn pod_monitor_gvk() -> GroupVersionKind {
         GroupVersionKind::gvk("monitoring.coreos.com", "v1", "PodMonitor")
     }
 
     /// Returns the group, version and kind of HTTPRoute.
-    pub fn http_route_gvk() -> GroupVersionKind {
+    pub(crate) fn http_route_gvk() -> GroupVersionKind {
         GroupVersionKind::gvk("gateway.networking.k8s.io", "v1", "HTTPRoute")
     }
 }

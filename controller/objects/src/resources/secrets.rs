@@ -7,7 +7,7 @@ use super::{labels::jitsi_meta, object::Object};
 use crate::model::JitsiModel;
 
 /// Name of the Secret entry that holds the mesh key.
-pub const MESH_KEY_KEY: &str = "mesh.key";
+pub(crate) const MESH_KEY_KEY: &str = "mesh.key";
 
 /// Name of the entry, in the mesh key's Secret, that holds the secret with which room names are hashed.
 pub(crate) const ROOM_KEY_KEY: &str = "room.key";
@@ -46,12 +46,12 @@ pub(crate) fn turn_secret_name(jitsi: &str) -> String {
 }
 
 /// Returns the name of the Secret with the password that Jigasi uses on all shards.
-pub fn jigasi_secret_name(jitsi: &str) -> String {
+pub(crate) fn jigasi_secret_name(jitsi: &str) -> String {
     format!("{jitsi}-jigasi-password")
 }
 
 /// Returns the name of the Secret with the key that the proxies share with the shard module.
-pub fn shard_key_name(jitsi: &str) -> String {
+pub(crate) fn shard_key_name(jitsi: &str) -> String {
     format!("{jitsi}-shard-key")
 }
 

@@ -9,6 +9,7 @@ use k8s_openapi::ByteString;
 use serde_json::{Value, json};
 
 use super::*;
+use crate::model::{JitsiModel, Strategy};
 
 fn resource(spec: &Value) -> Jitsi {
     serde_json::from_value(json!({

@@ -10,17 +10,17 @@ use crate::report::Report;
 /// Reasons for draining a bridge: the values of [`BridgeDrainState::reason`].
 pub mod reason {
     /// There are more bridges than desired.
-    pub const SCALE_DOWN: &str = "ScaleDown";
+    pub(crate) const SCALE_DOWN: &str = "ScaleDown";
     /// The bridge was created from an outdated template.
-    pub const OUTDATED: &str = "Outdated";
+    pub(crate) const OUTDATED: &str = "Outdated";
     /// The bridge is outdated and empty, and there is no capacity to start its replacement while it is still running.
-    pub const IN_PLACE: &str = "ReplacedInPlace";
+    pub(crate) const IN_PLACE: &str = "ReplacedInPlace";
     /// The bridge's node is cordoned.
     pub const CORDONED: &str = "NodeCordoned";
     /// An operator requested the drain with an annotation.
-    pub const ASKED: &str = "Asked";
+    pub(crate) const ASKED: &str = "Asked";
     /// The bridge has not been ready for a long time, and may have participants.
-    pub const UNREADY: &str = "NotReady";
+    pub(crate) const UNREADY: &str = "NotReady";
     /// The bridge's shutdown was requested outside of the controller.
     pub const STOPPED: &str = "StoppedByHand";
 }

@@ -10,7 +10,7 @@ use crate::scaling::Options;
 /// Its conferences can still grow, so it gets a further bridge once all of those have reached the scale-up threshold,
 /// and keeps that until one of them falls below the scale-down threshold.
 #[must_use]
-pub fn needed_while_draining(bridges: &[Bridge], options: &Options, now: Timestamp) -> i32 {
+pub(crate) fn needed_while_draining(bridges: &[Bridge], options: &Options, now: Timestamp) -> i32 {
     needed_for_calls(bridges, options, now).max(1)
 }
 

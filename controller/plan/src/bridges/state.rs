@@ -10,7 +10,7 @@ use crate::{elapsed, report::Report};
 /// Maximum age of a usable report. A sidecar reports every 60 s.
 pub const MAX_REPORT_AGE: Duration = Duration::from_secs(90);
 /// Time after which a bridge that is not ready is replaced.
-pub const STUCK_TIMEOUT: Duration = Duration::from_secs(900);
+pub(crate) const STUCK_TIMEOUT: Duration = Duration::from_secs(900);
 /// A bridge that has been neither ready nor responsive for this long since it started is assumed to have no
 /// participants.
 const NEVER_READY_TIMEOUT: Duration = Duration::from_secs(120);

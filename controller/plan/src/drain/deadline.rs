@@ -12,12 +12,6 @@ pub(super) const EVACUATION_TIMEOUT: Duration = Duration::from_secs(180);
 /// Minimum number of participants that are moved to other shards per second after the drain deadline.
 const MIN_EVACUATION_RATE: u64 = 20;
 
-/// Like [`evacuation_since`], assuming that the move was first requested at the deadline.
-#[must_use]
-pub fn evacuation(overdue: &Outcome, input: &DrainInput<'_>) -> Option<(u64, Outcome)> {
-    evacuation_since(overdue.deadline_at, overdue, input)
-}
-
 /// Plans the move of the remaining rooms to other shards after the drain deadline. Returns the number of participants
 /// to move per second, and the outcome to use instead of `overdue` during the move. Returns `None` if the drain is not
 /// overdue, nobody is left to move, or `EVACUATION_TIMEOUT` has passed since the move was first `requested`.

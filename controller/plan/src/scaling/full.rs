@@ -178,12 +178,6 @@ impl FullChange {
 }
 
 impl FullScalingResponse {
-    /// Creates the response. `written` is the number of planned changes that were written successfully.
-    #[must_use]
-    pub fn new(plan: FullPlan, written: usize) -> Self {
-        Self { groups_to_be_updated: plan.changes.len(), groups_updated: written, skipped_groups: plan.skipped }
-    }
-
     /// Returns the HTTP status: 200, or 206 if some changes could not be written.
     #[must_use]
     pub fn status(&self) -> u16 {

@@ -17,7 +17,7 @@ fn format_or_unknown(time: Option<Timestamp>) -> String {
 
 /// Builds the response of `GET …/group-audit`.
 #[must_use]
-pub fn group_audit(items: &[Item]) -> GroupAudit {
+pub(crate) fn group_audit(items: &[Item]) -> GroupAudit {
     let mut count_changes = Vec::new();
     let mut launches = Vec::new();
     for item in items.iter().rev() {
@@ -87,7 +87,7 @@ struct Times {
 }
 
 /// Builds the response of `GET …/instance-audit` from the audit log and the state of the existing instances.
-pub fn instance_records(items: &[Item], instances: &[InstanceState]) -> Vec<InstanceAudit> {
+pub(crate) fn instance_records(items: &[Item], instances: &[InstanceState]) -> Vec<InstanceAudit> {
     let mut all: BTreeMap<String, Times> = BTreeMap::new();
     for item in items {
         for name in item.entry.instances() {

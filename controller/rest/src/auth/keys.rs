@@ -40,7 +40,7 @@ const REREAD_INTERVAL: SignedDuration = SignedDuration::from_secs(30);
 
 /// Reason why a key lookup failed.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum KeyError {
+pub(crate) enum KeyError {
     /// No key has this ID.
     Unknown,
     /// The key source is temporarily unavailable.

@@ -1,17 +1,9 @@
 //! Tests of bridges whose pods an operator deletes, and of the update that adds a preStop hook to bridge pods.
 
 use controller_api::{Phase, ShardState};
-use controller_kubernetes::apply::CHECKSUM;
-use controller_objects::{
-    build::{self, Object},
-    validate::{self, Defaults},
-};
-use k8s_openapi::api::apps::v1::DaemonSet;
-use kube::api::{DeleteParams, Patch, PatchParams};
-use rand::{SeedableRng, rngs::StdRng};
-use serde_json::json;
+use kube::api::DeleteParams;
 
-use crate::support::{MINUTE, TestController, groups::ShardFixture};
+use crate::support::{MINUTE, TestController};
 
 #[tokio::test(start_paused = true)]
 async fn shard_keeps_its_rooms_and_gets_no_new_ones_while_its_only_bridge_terminates() {

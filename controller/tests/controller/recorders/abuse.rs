@@ -70,7 +70,7 @@ impl WebhookFixture {
         let (rest, cache_task) = support::rest(client, cluster.namespace(), defaults, Box::new(move || start));
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let address = listener.local_addr().unwrap();
-        let serving = tokio::spawn(rest::serve::serve_all(listener, rest.clone(), std::future::pending()));
+        let serving = tokio::spawn(rest::serve_all(listener, rest.clone(), std::future::pending()));
         let fixture = Self { cluster, rest, webhook, address, tasks: [cache_task, serving] };
         let api = fixture.cluster.api();
         let shard = json!({"apiVersion": "apps.jit.si/v1alpha1", "kind": "JitsiShard", "metadata": {"name": "x-0"},

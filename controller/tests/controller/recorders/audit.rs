@@ -2,7 +2,7 @@
 //! replica made them.
 
 use controller_api::GroupKind;
-use controller_rest::audit::{self, Entry};
+use controller_rest::audit::Entry;
 
 use super::kit::RecorderFixture;
 use crate::autoscaling::summarize;
@@ -22,7 +22,7 @@ async fn recorder_audit_logs_count_changes_with_reasons() {
     let shard = kit.shards().get("x-0").await.unwrap();
     let summaries = kit
         .eventually("both deletions are in the audit log", async || {
-            let items = audit::items(&kit.client(), &shard, GroupKind::Jibri).await.unwrap();
+            let items = controller_kubernetes::audit::items(&kit.client(), &shard, GroupKind::Jibri).await.unwrap();
             let ended = items.iter().filter(|item| matches!(item.entry, Entry::Ended { .. })).count();
             let summaries: Vec<_> = items.into_iter().map(|item| summarize(item.entry)).collect();
             if ended == 2 { Ok(summaries) } else { Err(format!("{summaries:?}")) }

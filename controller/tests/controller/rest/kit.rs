@@ -11,11 +11,10 @@ use axum::{
 };
 use controller_api::JitsiShard;
 use controller_kubernetes::{
-    apply::contains,
     metrics::Metrics,
     rest::{Parts, Rest, Settings, router},
 };
-use controller_objects::validate::Defaults;
+use controller_objects::{contains::contains, validate::Defaults};
 use controller_rest::auth::Guard;
 use jiff::Timestamp;
 use k8s_openapi::api::core::v1::Pod;

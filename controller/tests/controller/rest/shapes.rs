@@ -4,7 +4,7 @@ use controller_api::{GroupKind, PROTECTED_UNTIL, RECONFIGURE_REQUESTED, REPORT};
 use controller_kubernetes::rest::instance::SIDECAR;
 use controller_plan::scaling::{Change, ScaleCause};
 use controller_rest::{
-    audit::{self, Entry, Item},
+    audit::{Entry, Item},
     openapi,
 };
 use kube::api::{Patch, PatchParams};
@@ -140,7 +140,9 @@ async fn audits_have_every_field() {
         Entry::scaled(&change, 2, "stress 0.9"),
         Entry::Launched { instances: vec!["meet-0-jvb-2".to_owned()], count: 2, desired: 3 },
     ] {
-        audit::append(&kit.client(), None, &shard, GroupKind::Jvb, &[Item { at: now, entry }]).await.unwrap();
+        controller_kubernetes::audit::append(&kit.client(), None, &shard, GroupKind::Jvb, &[Item { at: now, entry }])
+            .await
+            .unwrap();
     }
     let report = json!({"at": now.to_string(), "stress": 0.5, "endpoints": 3});
     kit.annotate("meet-0-jvb-2", json!({REPORT: report.to_string()})).await;

@@ -4,8 +4,8 @@
 use std::collections::BTreeSet;
 
 use controller_api::Phase;
-use controller_kubernetes::apply::{LiveObjects, owned_kinds};
-use controller_objects::{build::Kinds, validate::Defaults};
+use controller_kubernetes::apply::LiveObjects;
+use controller_objects::{build::Kinds, kinds::owned_kinds, validate::Defaults};
 use k8s_openapi::api::core::v1::Node;
 use kube::{
     Api, ResourceExt,

@@ -3,8 +3,8 @@
 use std::collections::BTreeSet;
 
 use controller_api::Phase;
-use controller_kubernetes::apply::{LiveObjects, owned_kinds};
-use controller_objects::build::Kinds;
+use controller_kubernetes::apply::LiveObjects;
+use controller_objects::{build::Kinds, kinds::owned_kinds};
 use kube::{
     Api, ResourceExt,
     api::{ApiResource, DeleteParams, DynamicObject, GroupVersionKind, ObjectMeta, PostParams},

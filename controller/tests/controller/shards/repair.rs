@@ -3,7 +3,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use controller_kubernetes::apply::{self, MANAGER};
+use controller_api::MANAGER;
+use controller_kubernetes::apply;
 use controller_objects::build::Kinds;
 use kube::api::GroupVersionKind;
 use serde_json::{Value, json};
@@ -27,7 +28,7 @@ impl ManagedObject {
 
 async fn managed_objects(kit: &TestController) -> Vec<ManagedObject> {
     let api = kit.api();
-    let mut kinds = apply::owned_kinds(Kinds::default());
+    let mut kinds = controller_objects::kinds::owned_kinds(Kinds::default());
     kinds.push(GroupVersionKind::gvk("apps.jit.si", "v1alpha1", "JitsiShard"));
     let mut all = Vec::new();
     for gvk in kinds {

@@ -21,7 +21,7 @@ use std::{
 
 use router_core::{room::RoomKey, shard::ShardName};
 
-pub use self::transfer::TransferredRecord;
+pub(crate) use self::transfer::TransferredRecord;
 use super::protocol::{MeetingId, Protections, Record};
 
 /// Time for which a record is kept after its shard has stopped confirming it. That is enough for a shard to reboot, and

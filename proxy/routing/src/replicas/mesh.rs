@@ -37,7 +37,6 @@ use bytes::Bytes;
 use parking_lot::Mutex;
 use proxy_base::liveness::TASKS;
 use proxy_config::Peer;
-pub use proxy_config::mesh_key::{KeyError, MeshKey};
 use router_core::cluster::{Lane, Node, ReplicaId};
 use tokio::{
     net::TcpListener,
@@ -46,14 +45,13 @@ use tokio::{
     time::Instant,
 };
 
+pub(crate) use self::{advertise::AdvertiseError, table::LinkInfo};
 pub use self::{
-    advertise::AdvertiseError,
     counters::{Counters, Direction, Outcome, Side},
     frame::{MAX_BULK_BYTES, MAX_URGENT_BYTES},
     lanes::{LaneBounds, Sent},
     noise::Keys,
     settings::{Limits, MeshConfig},
-    table::{LinkInfo, MAX_LINKS},
 };
 use self::{dial::Targets, hello::Hello, link::Link, noise::ReplayCache, peers::PeerList, table::Table};
 use crate::shards::discovery::Hosts;

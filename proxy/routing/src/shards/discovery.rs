@@ -26,7 +26,7 @@ pub use error::DiscoveryError;
 pub use problems::ProblemLog;
 use proxy_base::liveness::TASKS;
 use proxy_config::{DnsRecord, DnsSource, KubernetesSource, Shards, SourceKind};
-pub use router_core::registry::FIXED_SOURCE;
+pub(crate) use router_core::registry::FIXED_SOURCE;
 use router_core::{
     registry::ShardInput,
     shard::{ShardName, ShardSpec},
@@ -121,12 +121,6 @@ impl DiscoveryHandle {
             // An error means that the handle was dropped, so there is nothing to wait for.
             let _ = unsettled.wait_for(|&n| n == 0).await;
         }
-    }
-
-    /// Returns whether every source has responded or failed at least once.
-    #[must_use]
-    pub fn is_settled(&self) -> bool {
-        *self.unsettled.borrow() == 0
     }
 
     /// Returns the names of the running sources.

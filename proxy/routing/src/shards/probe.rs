@@ -67,13 +67,13 @@ pub struct ProbeEvent {
 impl ProbeEvent {
     /// Returns whether the check succeeded.
     #[must_use]
-    pub fn ok(&self) -> bool {
+    pub(crate) fn ok(&self) -> bool {
         self.result.is_ok()
     }
 }
 
 /// Callback for every [`ProbeEvent`]. It runs on the check's task and must not block.
-pub type ProbeEvents = Arc<dyn Fn(ProbeEvent) + Send + Sync>;
+pub(crate) type ProbeEvents = Arc<dyn Fn(ProbeEvent) + Send + Sync>;
 
 /// Entry point for starting health checks.
 #[derive(Debug)]

@@ -5,9 +5,7 @@ use std::{
     process::{Command, Stdio},
 };
 
-use proxy_config::Loaded;
-
-use proxy_config::new_site::SERVICE_ACCOUNT;
+use proxy_config::{Loaded, new_site::SERVICE_ACCOUNT};
 
 use super::{Init, InitError};
 

@@ -8,9 +8,9 @@ use std::{
 };
 
 use bytes::Bytes;
-use proxy_config::Peer;
+use proxy_config::{Peer, mesh_key::MeshKey};
 use proxy_routing::replicas::mesh::{
-    Counters, Keys, LaneBounds, Limits, Mesh, MeshConfig, MeshEvent, MeshHandle, MeshKey, Sent,
+    Counters, Keys, LaneBounds, Limits, Mesh, MeshConfig, MeshEvent, MeshHandle, Sent,
 };
 use router_core::{
     cluster::{Lane, Node, ReplicaId},

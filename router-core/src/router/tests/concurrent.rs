@@ -114,7 +114,7 @@ fn concurrent_operations_keep_counters_consistent() {
                 }
                 7 => _ = router.seen(key, 1, now, now),
                 8 => _ = router.used_since(key.group(), now),
-                9 => _ = router.next_chunk(Cursor::default(), 50, now),
+                9 => _ = router.pins_of_leaves(7, &[7], now),
                 10 => _ = router.opinions(now),
                 _ => {
                     if let Ok(decision) = router.decide(key, now, &[], None) {

@@ -1,21 +1,10 @@
 //! Tests of table access for replication: listings, digests and usage reports.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 use proptest::prelude::*;
 
 use super::{merge::pins, *};
-
-fn chunks(fixture: &Fixture, max_len: usize) -> Vec<Vec<(RoomKey, Pin)>> {
-    let (mut chunks, mut cursor) = (Vec::new(), Some(Cursor::default()));
-    while let Some(from) = cursor {
-        let (pins, next) = fixture.router.next_chunk(from, max_len, fixture.now);
-        assert!(pins.len() <= max_len.max(1));
-        chunks.push(pins);
-        cursor = next;
-    }
-    chunks
-}
 
 #[test]
 fn groups_and_leaves_partition_the_table() {
@@ -57,53 +46,6 @@ fn listings_include_tombstones_but_not_expired_pins() {
     assert_eq!(list(1), [(key(1), fixture.pin(1))]);
     assert_eq!(list(2)[0].1.last_seen, fixture.now);
     assert!(list(3)[0].1.ended);
-    let listed: Vec<_> = chunks(&fixture, 10).concat();
-    let of = |n: u64| list(n).into_iter();
-    let mut expected: Vec<_> = of(1).chain(of(2)).chain(of(3)).collect();
-    expected.sort_by_key(|(key, _)| *key);
-    let mut sorted = listed;
-    sorted.sort_by_key(|(key, _)| *key);
-    assert_eq!(sorted, expected);
-}
-
-#[test]
-fn chunks_list_each_pin_once_in_key_order() {
-    let fixture = Fixture::new(&["a"]);
-    (0..2000).for_each(|n| _ = fixture.decide(n));
-    for max_len in [1, 7, 500, 2000, 5000] {
-        let chunks = chunks(&fixture, max_len);
-        let keys: BTreeSet<_> = chunks.iter().flatten().map(|(key, _)| *key).collect();
-        assert_eq!((chunks.iter().map(Vec::len).sum::<usize>(), keys.len()), (2000, 2000));
-        for pair in chunks.windows(2) {
-            let last = pair[0].iter().map(|(key, _)| *key).max();
-            let first = pair[1].iter().map(|(key, _)| *key).min();
-            assert!(first.is_none() || last < first);
-            assert_eq!(pair[0].len(), max_len, "all but the last are full");
-        }
-    }
-    assert_eq!(chunks(&fixture, 0).len(), chunks(&fixture, 1).len(), "a chunk size of 0 is treated as 1");
-}
-
-/// A listing that runs while the table changes returns each pin that exists throughout exactly once.
-#[test]
-fn chunks_stay_consistent_while_table_changes() {
-    let fixture = Fixture::new(&["a"]);
-    (0..1000).for_each(|n| _ = fixture.decide(n));
-    let (mut seen, mut cursor, mut n) = (Vec::new(), Some(Cursor::default()), 1000);
-    while let Some(from) = cursor {
-        let (pins, next) = fixture.router.next_chunk(from, 64, fixture.now);
-        seen.extend(pins.into_iter().map(|(key, _)| key));
-        cursor = next;
-        // Add new rooms, and remove some rooms whose number is a multiple of three.
-        (n..n + 64).for_each(|n| _ = fixture.decide(n));
-        (0..1000)
-            .filter(|m| m % 3 == 0 && m % 8 == n / 64 % 8)
-            .for_each(|m| _ = fixture.router.unpin(key(m), fixture.now));
-        n += 64;
-    }
-    let unique: BTreeSet<_> = seen.iter().copied().collect();
-    assert_eq!(unique.len(), seen.len());
-    assert!((0..1000).filter(|m| m % 3 != 0).all(|m| unique.contains(&key(m))));
 }
 
 #[test]

@@ -6,7 +6,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use controller_api::{GroupKind, JITSI_LABEL, SERVES, SHARD_LABEL, STATE_LABEL};
+use controller_api::{GroupKind, JITSI_LABEL, MANAGER, SERVES, SHARD_LABEL, STATE_LABEL};
 use controller_objects::{
     build::{self, InstanceSettings},
     resources::disk,
@@ -31,7 +31,7 @@ use super::{
     pod_state,
 };
 use crate::{
-    apply::{self, MANAGER, patching, read, write},
+    apply::{self, patching, read, write},
     audit,
     kube_client::pass,
     observe::{PodView, placement::has_no_other_node},

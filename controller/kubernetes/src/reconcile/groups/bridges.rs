@@ -2,11 +2,11 @@
 
 use std::time::Duration;
 
-use controller_api::{ExposureType, GroupKind, JITSI_LABEL, JitsiShard, SHARD_LABEL};
+use controller_api::{ExposureType, GroupKind, JITSI_LABEL, JitsiShard, MANAGER, SHARD_LABEL};
 use controller_objects::{
     build::{self, BalancerAddress, Component, InstanceSettings},
     checks::scaling::{bridge_measure, bridge_step},
-    validate::Strategy,
+    model::Strategy,
 };
 use controller_plan::bridges::Rules;
 use k8s_openapi::api::core::v1::{Pod, Service};
@@ -24,7 +24,7 @@ use super::{
     group::{Group, scaled_to_zero},
 };
 use crate::{
-    apply::{self, MANAGER, creating, ownership, patching, read, write},
+    apply::{self, creating, ownership, patching, read, write},
     kube_client::pass,
     observe::PodView,
     reconcile::Error,

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use controller_api::{GroupKind, GroupStatus, JitsiShard};
-use controller_objects::{build, validate::ShardModel};
+use controller_objects::{build, model::ShardModel};
 use controller_plan::scaling::GroupModel;
 use controller_rest::metrics::ScalingCounts;
 use jiff::Timestamp;

@@ -9,7 +9,7 @@ mod act;
 use std::collections::BTreeMap;
 
 use controller_api::{GroupKind, GroupStatus};
-use controller_objects::{build, validate::RecordersModel};
+use controller_objects::{build, model::RecordersModel};
 use controller_plan::{
     Note,
     capacity::Allowance,

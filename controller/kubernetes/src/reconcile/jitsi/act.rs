@@ -1,8 +1,8 @@
 //! Creates, updates, drains and deletes the shards of a Jitsi resource.
 
 use controller_api::{
-    COPY_OF, INITIAL_SIZES, JITSI_LABEL, JitsiShard, JitsiShardSpec, REGION_LABEL, SHARD_LABEL, SHARD_STATE_LABEL,
-    SIGNALLING_REVISION,
+    COPY_OF, INITIAL_SIZES, JITSI_LABEL, JitsiShard, JitsiShardSpec, MANAGER, REGION_LABEL, SHARD_LABEL,
+    SHARD_STATE_LABEL, SIGNALLING_REVISION,
 };
 use controller_objects::build;
 use controller_plan::{
@@ -18,7 +18,7 @@ use serde_json::{Value, json};
 
 use super::reconciler::JitsiReconciler;
 use crate::{
-    apply::{self, MANAGER, Refusals, drift, ownership, patching, write},
+    apply::{self, Refusals, drift, ownership, patching, write},
     kube_client::pass,
 };
 

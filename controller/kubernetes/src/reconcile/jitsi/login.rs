@@ -1,6 +1,6 @@
 //! Reports the shards that still have the login of an earlier spec, to the operator and to the proxies.
 
-use controller_api::{JITSI_LABEL, LAST_RESORT, Phase, SHARD_LABEL, SHARD_STATE_LABEL};
+use controller_api::{JITSI_LABEL, LAST_RESORT, MANAGER, Phase, SHARD_LABEL, SHARD_STATE_LABEL};
 use controller_plan::{count, shards::Shard};
 use k8s_openapi::api::core::v1::Service;
 use kube::{
@@ -11,7 +11,7 @@ use serde_json::json;
 
 use super::reconciler::JitsiReconciler;
 use crate::{
-    apply::{self, MANAGER, patching, write},
+    apply::{self, patching, write},
     kube_client::pass,
     status::{Fact, kinds},
 };

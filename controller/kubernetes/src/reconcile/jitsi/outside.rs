@@ -5,7 +5,7 @@
 use controller_api::JitsiShard;
 use controller_objects::{
     build::{self, Component, Object},
-    validate::Problem,
+    model::Problem,
 };
 use k8s_openapi::api::core::v1::Service;
 use kube::ResourceExt;

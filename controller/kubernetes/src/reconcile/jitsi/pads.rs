@@ -3,7 +3,7 @@
 //! A Deployment that was created without a claim has its pads in its pod, and nothing can copy them. It gets the claim
 //! only when that pod is replaced for another reason, and a change of the spec waits until no meeting runs.
 
-use controller_api::JITSI_LABEL;
+use controller_api::{JITSI_LABEL, MANAGER};
 use controller_objects::{
     build::{self, Component, JitsiObjects, Object},
     components::etherpad::pads,
@@ -16,7 +16,7 @@ use kube::{Api, ResourceExt};
 
 use super::reconciler::JitsiReconciler;
 use crate::{
-    apply::{Error, MANAGER, creating, read, write},
+    apply::{Error, creating, read, write},
     observe::{self, PodView},
 };
 

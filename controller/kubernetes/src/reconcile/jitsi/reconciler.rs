@@ -4,8 +4,9 @@ use controller_api::{JITSI_LABEL, Jitsi, JitsiShard, JitsiShardSpec, SHARD_LABEL
 use controller_objects::{
     build::{self, signalling_revision},
     checks::limit_range,
+    model::{JitsiModel, ShardModel},
     resources::secrets::jitsi_secret_names,
-    validate::{self, JitsiModel, ShardModel},
+    validate,
 };
 use controller_plan::verdict::ProxyViews;
 use k8s_openapi::api::core::v1::Pod;
@@ -57,9 +58,14 @@ impl<'a> JitsiReconciler<'a> {
     ) -> Result<Self, Error> {
         let kinds = context.kinds().await?;
         let selector = format!("{JITSI_LABEL}={},!{SHARD_LABEL}", model.name);
-        let mut live = LiveObjects::list(&context.client, &model.namespace, &apply::owned_kinds(kinds), &selector)
-            .await?
-            .trimmed();
+        let mut live = LiveObjects::list(
+            &context.client,
+            &model.namespace,
+            &controller_objects::kinds::owned_kinds(kinds),
+            &selector,
+        )
+        .await?
+        .trimmed();
 
         let secrets = jitsi_secret_names(&model.name).map(|name| (GroupVersionKind::gvk("", "v1", "Secret"), name));
         live.look_for(&context.client, &model.namespace, &secrets).await?;

@@ -1,14 +1,14 @@
 //! Copies settings whose change restarts no pod (`paused`, drain and scaling settings) from a Jitsi to all of its
 //! shards. This includes outdated shards, which otherwise keep their old template until they are replaced.
 
-use controller_api::{JitsiShard, JitsiShardSpec};
+use controller_api::{JitsiShard, JitsiShardSpec, MANAGER};
 use controller_objects::{build::signalling_revision, validate};
 use controller_plan::shards::{Action, Plan};
 use kube::{ResourceExt, api::Patch};
 use serde_json::{Map, Value, json};
 
 use super::reconciler::JitsiReconciler;
-use crate::apply::{self, MANAGER, Refusals, patching, write};
+use crate::apply::{self, Refusals, patching, write};
 
 const DRAIN_SETTINGS: [&str; 3] = ["drainDeadline", "nodeDrainDeadline", "disableDisruptionBudgets"];
 const SCALED_COMPONENTS: [&str; 5] = ["jvb", "jibri", "sipJibri", "jigasi", "web"];

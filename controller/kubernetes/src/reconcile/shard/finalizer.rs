@@ -5,7 +5,7 @@
 //! Role that permits removing finalizers. Finalizers are therefore removed as soon as the namespace is seen to be
 //! terminating, and at the latest when this process shuts down.
 
-use controller_api::{DRAIN_FINALIZER, JitsiShard};
+use controller_api::{DRAIN_FINALIZER, JitsiShard, MANAGER};
 use futures_util::future::join_all;
 use k8s_openapi::api::core::v1::ConfigMap;
 use kube::{
@@ -16,7 +16,7 @@ use kube::{
 use serde_json::{Value, json};
 
 use crate::{
-    apply::{self, MANAGER, patching, read, write},
+    apply::{self, patching, read, write},
     reconcile::Context,
 };
 

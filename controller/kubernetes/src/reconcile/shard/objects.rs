@@ -1,10 +1,9 @@
 //! Builds and writes the objects of a shard.
 
-use controller_api::{GroupKind, SHARD_CREATED, SHARD_LABEL, SHARD_STATE_LABEL, ShardState};
+use controller_api::{GroupKind, MANAGER, SHARD_CREATED, SHARD_LABEL, SHARD_STATE_LABEL, ShardState};
 use controller_objects::{
     build::{self, Component, Secrets, ShardInput, ShardObjects, login, name},
-    model::ShardModel,
-    validate,
+    model::{ShardModel, Strategy},
 };
 use controller_plan::shard::Signalling;
 use kube::{Api, ResourceExt, api::Patch};
@@ -12,7 +11,7 @@ use serde_json::json;
 
 use super::{cordon::SIGNALLING, reconciler::ShardReconciler, web_scaling};
 use crate::{
-    apply::{self, MANAGER, apply, ownership, patching, prune, write},
+    apply::{self, apply, ownership, patching, prune, write},
     observe::{PodView, rollout::blocking_pods},
     reconcile::{Error, disruption, groups::balancer::delete_if_unused, retained},
 };
@@ -152,7 +151,7 @@ impl ShardReconciler<'_> {
             group.kind == GroupKind::Jvb && (group.ready > 0 || group.limited.is_some() || group.desired == 0)
         });
 
-        if replaced || model.bridges.strategy == validate::Strategy::Daemonset {
+        if replaced || model.bridges.strategy == Strategy::Daemonset {
             return None;
         }
 

@@ -4,8 +4,7 @@ use controller_api::{GroupStatus, JitsiShard, SHARD_LABEL, ShardState, ShardStat
 use controller_objects::{
     build::{self, Component, login::LoginValues},
     kinds::shard_kinds,
-    model::Owner,
-    validate::ShardModel,
+    model::{Owner, ShardModel},
 };
 use controller_plan::{cordon::Eviction, elapsed};
 use k8s_openapi::api::core::v1::Secret;

@@ -3,7 +3,7 @@
 use controller_api::GroupKind;
 use controller_objects::{
     build::{self, Object, ShardObjects},
-    validate::Strategy,
+    model::Strategy,
 };
 use controller_plan::shard::Signalling;
 use k8s_openapi::api::apps::v1::Deployment;

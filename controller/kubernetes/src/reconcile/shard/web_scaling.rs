@@ -18,9 +18,10 @@ use kube::{
 use serde_json::json;
 
 use crate::{
-    apply::{self, LiveObjects, MANAGER, Refusals, write},
+    apply::{self, LiveObjects, Refusals, write},
     reconcile::Context,
 };
+use controller_api::MANAGER;
 
 /// Field manager that owns `replicas` until an autoscaler takes it over.
 const HANDOVER_MANAGER: &str = "roompin-controller-handover";

@@ -172,7 +172,7 @@ pub fn name(rest: &Rest, shard: &JitsiShard, kind: GroupKind) -> String {
 ///
 /// # Errors
 /// Fails if the shard's spec is invalid.
-pub fn of_shard(rest: &Rest, shard: &JitsiShard) -> Result<Vec<GroupModel>, Refusal> {
+pub(crate) fn of_shard(rest: &Rest, shard: &JitsiShard) -> Result<Vec<GroupModel>, Refusal> {
     let model = validate::shard(shard, &rest.defaults, None)
         .map_err(|invalid| Refusal::Failed(format!("the JitsiShard '{}' is invalid: {invalid}", shard.name_any())))?;
 

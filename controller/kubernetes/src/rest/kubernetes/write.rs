@@ -9,7 +9,6 @@ mod managed_fields;
 
 use controller_api::{GroupSpec, JitsiShard};
 use controller_objects::validate;
-pub use controller_rest::edit::KEPT_LIMIT;
 use controller_rest::{
     edit::check_kept_size,
     refusal::{Problem, Refusal},
@@ -65,7 +64,7 @@ pub async fn change(
 ///
 /// # Errors
 /// Fails if the shard cannot be read or written.
-pub async fn change_shard(
+pub(crate) async fn change_shard(
     rest: &Rest,
     shard: &JitsiShard,
     edit: impl Fn(Vec<GroupSpec>) -> Vec<GroupSpec>,

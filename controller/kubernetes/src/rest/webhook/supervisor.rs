@@ -1,7 +1,7 @@
 //! Stores the reports of a recorder's supervisor script as annotations on the recorder's pod, where the leading
 //! controller replica reads them.
 
-use controller_api::{BUCKET_ERROR, RECORDING_OUTCOME, SITE_ERROR};
+use controller_api::{BUCKET_ERROR, MANAGER, RECORDING_OUTCOME, SITE_ERROR};
 use controller_plan::recorders::outcome::{Outcome, SessionResult};
 use k8s_openapi::api::core::v1::Pod;
 use kube::{Api, ResourceExt, api::Patch};
@@ -9,7 +9,7 @@ use serde_json::json;
 
 use super::{Refusal, effect::write_outcome, state::WebhookState};
 use crate::{
-    apply::{MANAGER, patching, read},
+    apply::{patching, read},
     observe::recorder::site_advice,
 };
 

@@ -65,7 +65,7 @@ fn groups_without_scheduler_are_ignored_and_scheduled_groups_are_listed_as_skipp
     groups[2].scheduled = true;
     let plan = full_scaling(&request(Direction::Up, desired(5)), &groups);
     assert_eq!(plan.changes.iter().map(|change| change.name.as_str()).collect::<Vec<_>>(), ["a", "b"]);
-    let response = FullScalingResponse::new(plan, 1);
+    let response = respond(plan, 1);
     assert_eq!(response.status(), 206);
     let wanted = serde_json::json!({"groupsToBeUpdated": 2, "groupsUpdated": 1,
         "skippedGroups": [{"name": "own", "reason": "Group uses scheduled scaling"}]});
@@ -74,10 +74,10 @@ fn groups_without_scheduler_are_ignored_and_scheduled_groups_are_listed_as_skipp
 
 #[test]
 fn status_is_200_when_no_write_is_missing() {
-    let response = FullScalingResponse::new(full_scaling(&request(Direction::Up, desired(5)), &[group("a")]), 1);
+    let response = respond(full_scaling(&request(Direction::Up, desired(5)), &[group("a")]), 1);
     assert_eq!(response.status(), 200);
     assert_eq!(serde_json::to_string(&response).unwrap(), r#"{"groupsToBeUpdated":1,"groupsUpdated":1}"#);
-    assert_eq!(FullScalingResponse::new(FullPlan::default(), 0).status(), 200);
+    assert_eq!(respond(FullPlan::default(), 0).status(), 200);
 }
 
 #[test]
@@ -112,4 +112,12 @@ fn override_keeps_options_that_the_request_omits() {
     let mut spec = GroupSpec::default();
     plan.changes[0].write("now", &mut spec);
     assert_eq!(spec.scaling, None);
+}
+
+fn respond(plan: FullPlan, written: usize) -> FullScalingResponse {
+    FullScalingResponse {
+        groups_to_be_updated: plan.changes.len(),
+        groups_updated: written,
+        skipped_groups: plan.skipped,
+    }
 }

@@ -125,7 +125,6 @@ pub struct Counters {
     handshakes: [[AtomicU64; Outcome::ALL.len()]; 2],
     frames: [[AtomicU64; 2]; 2],
     bytes: [[AtomicU64; 2]; 2],
-    wire: [AtomicU64; 2],
     dropped: [AtomicU64; 2],
     protocol_errors: AtomicU64,
     links: AtomicU64,
@@ -150,12 +149,6 @@ impl Counters {
         self.bytes[lane as usize][direction as usize].load(Ordering::Relaxed)
     }
 
-    /// Returns the bytes transferred, including framing and encryption overhead but not TCP and IP headers.
-    #[must_use]
-    pub fn wire_bytes(&self, direction: Direction) -> u64 {
-        self.wire[direction as usize].load(Ordering::Relaxed)
-    }
-
     /// Frames dropped because their lane was full.
     #[must_use]
     pub fn dropped(&self, lane: Lane) -> u64 {
@@ -164,7 +157,7 @@ impl Counters {
 
     /// Returns the number of links closed because of a protocol violation.
     #[must_use]
-    pub fn protocol_errors(&self) -> u64 {
+    pub(crate) fn protocol_errors(&self) -> u64 {
         self.protocol_errors.load(Ordering::Relaxed)
     }
 
@@ -181,10 +174,6 @@ impl Counters {
     pub(super) fn frame(&self, lane: Lane, direction: Direction, count: u64, bytes: usize) {
         self.frames[lane as usize][direction as usize].fetch_add(count, Ordering::Relaxed);
         self.bytes[lane as usize][direction as usize].fetch_add(bytes as u64, Ordering::Relaxed);
-    }
-
-    pub(super) fn wire(&self, direction: Direction, bytes: usize) {
-        self.wire[direction as usize].fetch_add(bytes as u64, Ordering::Relaxed);
     }
 
     pub(super) fn drop_frame(&self, lane: Lane) {

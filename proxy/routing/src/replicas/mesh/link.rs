@@ -176,7 +176,6 @@ impl Link {
             };
             sealed.resize(usize::from(length), 0);
             read.read_exact(&mut sealed).await?;
-            self.counters.wire(Direction::In, 2 + sealed.len());
 
             // The permit is released when the message's last frame is dropped. The semaphore is never closed.
             let space =
@@ -206,7 +205,6 @@ impl Link {
 
                     let headers = usize::try_from(count).unwrap_or(0) * frame::HEADER_LEN;
                     self.counters.frame(lane, Direction::Out, count, plain.len() - headers);
-                    self.counters.wire(Direction::Out, sealed.len());
                     if lane == Lane::Bulk {
                         lanes.written(lane);
                     }

@@ -31,7 +31,7 @@ use super::{
 };
 
 /// Maximum number of links to other replicas.
-pub const MAX_LINKS: usize = 64;
+pub(crate) const MAX_LINKS: usize = 64;
 
 /// Status of a link, for monitoring.
 #[derive(Clone, Debug, PartialEq, Eq)]

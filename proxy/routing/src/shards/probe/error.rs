@@ -49,21 +49,6 @@ impl ProbeError {
         }
     }
 
-    /// Returns a short name for the kind of failure.
-    #[must_use]
-    pub fn kind(&self) -> &'static str {
-        match self {
-            Self::Unreachable(_) | Self::Timeout(_) => "timeout",
-            Self::Connect(_) => "connect",
-            Self::Io(_) => "io",
-            Self::Closed => "closed",
-            Self::TooLong(_) => "too_long",
-            Self::NotHttp(_) => "not_http",
-            Self::Status(_) => "status",
-            Self::Agent(_) => "malformed",
-        }
-    }
-
     /// Returns whether this process has caused the failure, so that the check has no result.
     pub(super) fn is_local(&self) -> bool {
         matches!(self, Self::Connect(error) if local_error::is_local(error))

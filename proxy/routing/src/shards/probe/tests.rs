@@ -314,3 +314,19 @@ async fn checks_follow_shard_changes() {
     fixture.apply(fixtures::listed(vec![spec("new", closed_port())]));
     fixture.until("failures", |fixture| fixture.seen(ProbeKind::Tcp, Some("connect")) >= 1).await;
 }
+
+impl ProbeError {
+    /// Returns a short name for the kind of failure.
+    fn kind(&self) -> &'static str {
+        match self {
+            Self::Unreachable(_) | Self::Timeout(_) => "timeout",
+            Self::Connect(_) => "connect",
+            Self::Io(_) => "io",
+            Self::Closed => "closed",
+            Self::TooLong(_) => "too_long",
+            Self::NotHttp(_) => "not_http",
+            Self::Status(_) => "status",
+            Self::Agent(_) => "malformed",
+        }
+    }
+}
