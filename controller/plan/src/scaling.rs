@@ -36,7 +36,6 @@ use jiff::Timestamp;
 
 pub use self::{
     measure::Measure,
-    proportional::Step,
     samples::{Samples, retention},
     scale_down_guard::decide,
     state::{read_state, write_state},
@@ -50,6 +49,15 @@ pub enum Basis {
     Stress,
     /// 1 for an idle instance and 0 for a busy one, summed over the instances. Used for recorders.
     Availability,
+}
+
+/// The rule by which load changes the desired count.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Step {
+    /// The configured quantity, as in jitsi-autoscaler.
+    Fixed,
+    /// As many instances as the measured stress needs.
+    Proportional,
 }
 
 /// Scaling options of a group.

@@ -42,8 +42,8 @@ pub(crate) use self::observed::{OVERLOADED, overloaded_for, true_for};
 use self::select::Selection;
 pub use self::{
     action::{Action, Plan},
-    input::{Shard, Wanted},
-    observed::{Health, NODE_INTERRUPTED, NODE_UNREACHABLE},
+    input::{Health, Shard, Wanted},
+    observed::{NODE_INTERRUPTED, NODE_UNREACHABLE},
     successor::NewShard,
 };
 

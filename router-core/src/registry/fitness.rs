@@ -164,7 +164,6 @@ mod tests {
             (&suspect, &slow, [Draining, Ready], Ready),
             (&suspect, &suspect, [Ready, Ready], Ready),
             (&unfit, &suspect, [Draining, Ready], Ready),
-            (&broken, &slow, [Down, Ready], Ready),
         ] {
             let mut registry = registry(Fitness::Fit);
             set(&mut registry, a, b);

@@ -8,7 +8,7 @@ use std::time::Duration;
 use jiff::Timestamp;
 
 use super::{
-    Basis, GroupModel, Options, ScalingInput,
+    Basis, GroupModel, Options, ScalingInput, Step,
     periods::{Period, periods},
     samples,
 };
@@ -23,15 +23,6 @@ const DOWN_PERIODS: u32 = 20;
 const MIN_INTERVAL: Duration = Duration::from_secs(10);
 /// A scale-up may double the instances that report, or add this many. This limits the effect of a wrong report.
 const MIN_GROWTH_LIMIT: usize = 4;
-
-/// The rule by which load changes the desired count.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Step {
-    /// The configured quantity, as in jitsi-autoscaler.
-    Fixed,
-    /// As many instances as the measured stress needs.
-    Proportional,
-}
 
 impl Step {
     /// Returns how long a group's samples must be kept.

@@ -9,11 +9,7 @@
 //! The guard therefore spreads the load of the evaluated periods over the instances that would remain. If the result
 //! reaches the scale-up threshold minus [`HEADROOM`], fewer instances are removed, or none.
 
-use super::{
-    Basis, Decision, ScaleCause, ScalingInput,
-    decision::decide_unguarded,
-    proportional::{HEADROOM, Step},
-};
+use super::{Basis, Decision, ScaleCause, ScalingInput, Step, decision::decide_unguarded, proportional::HEADROOM};
 use crate::Note;
 
 /// Decides the group's desired number of instances. Bridges and Jigasi scale down only as far as the remaining instances

@@ -5,7 +5,6 @@ use std::{collections::BTreeMap, time::Duration};
 use controller_api::{GroupKind, Phase};
 use jiff::Timestamp;
 
-use super::Health;
 use crate::recording::Recording;
 
 /// Load on a shard.
@@ -15,6 +14,24 @@ pub struct Load {
     pub people: u64,
     /// Number of conferences.
     pub conferences: u64,
+}
+
+/// The ability of a shard to host meetings, from best to worst.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Health {
+    /// The shard's current status confirms that it takes new rooms.
+    Serving,
+    /// All components worked at the last observation, but the shard is not known to take new rooms.
+    Working,
+    /// The shard has been in service, but has no status, as after a restore.
+    Unknown,
+    /// A component has failed or the proxies refuse the shard, and it may recover soon.
+    Failing,
+    /// The shard has never been in service.
+    #[default]
+    Starting,
+    /// The shard is not expected to recover: it has been failing for too long, or its node is unreachable.
+    Lost,
 }
 
 /// Observed state of a shard.

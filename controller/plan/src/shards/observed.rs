@@ -7,7 +7,7 @@ use controller_api::{
 };
 use jiff::Timestamp;
 
-use super::{Shard, Wanted};
+use super::{Health, Shard, Wanted};
 use crate::{elapsed, recording::Recording, verdict::Verdict};
 
 /// The `reason` of the condition `SignallingAvailable` when Prosody or Jicofo has failed on an unreachable node.
@@ -25,24 +25,6 @@ const ABANDON_TIMEOUT: Duration = Duration::from_secs(600);
 /// Time for which a shard must have been available before the shard that it replaces may drain, in a Jitsi without
 /// proxies of its own. Other proxies need this time to discover the new shard and check its health.
 const MIN_READY_TIME: Duration = Duration::from_secs(5);
-
-/// The ability of a shard to host meetings, from best to worst.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Health {
-    /// The shard's current status confirms that it takes new rooms.
-    Serving,
-    /// All components worked at the last observation, but the shard is not known to take new rooms.
-    Working,
-    /// The shard has been in service, but has no status, as after a restore.
-    Unknown,
-    /// A component has failed or the proxies refuse the shard, and it may recover soon.
-    Failing,
-    /// The shard has never been in service.
-    #[default]
-    Starting,
-    /// The shard is not expected to recover: it has been failing for too long, or its node is unreachable.
-    Lost,
-}
 
 impl Health {
     /// Derives the health from the shard's conditions. Unlike the phase, they remain meaningful when the spec changes.

@@ -62,8 +62,7 @@ impl Message {
                 writer.u32(*id);
                 writer.key(*key);
                 writer.u8(u8::from(*relayed));
-                // An optional shard name, which is reserved.
-                writer.option(None, Writer::name);
+                writer.u8(0); // Reserved.
                 if let Some(preference) = preference {
                     writer.preference(preference);
                 }
@@ -172,7 +171,9 @@ impl Message {
                 let id = reader.u32()?;
                 let key = reader.key()?;
                 let relayed = reader.bool("relayed")?;
-                reader.option(Reader::name)?;
+                if reader.bool("reserved")? {
+                    return Err(DecodeError::Value { field: "reserved", value: 1 });
+                }
                 let preference = if kind == 20 { Some(reader.preference()?) } else { None };
                 Self::Claim { id, key, relayed, wish: preference }
             }

@@ -4,7 +4,7 @@ use super::{
     cluster::{Phase, SimPod},
     world::World,
 };
-use crate::bridges::{BridgeDrainState, Port, State, reason};
+use crate::bridges::{Bridge, BridgeDrainState, Port, State, reason};
 
 /// Maximum seconds without an active bridge while there are participants and nothing has failed.
 const MAX_SECS_WITHOUT_BRIDGE: i64 = 120;
@@ -27,10 +27,14 @@ impl World {
         self.fail(&format!("{} {what}", self.pods[index].name));
     }
 
-    /// Checks the maximum after a pod has been created. A node that returns may bring further pods.
-    pub(super) fn check_max(&mut self) {
-        let is_lost = |node: usize| self.nodes[node].failed_at.is_some();
-        let living = self.pods.iter().filter(|pod| pod.is_alive() && !pod.node.is_some_and(is_lost)).count();
+    /// Checks the maximum after a pod has been created. A node that returns may bring further pods, also if it does so
+    /// between the leader's `view` and its action.
+    pub(super) fn check_max(&mut self, view: &[Bridge]) {
+        let is_lost = |pod: &SimPod| {
+            pod.node.is_some_and(|node| self.nodes[node].failed_at.is_some())
+                || view.iter().any(|bridge| bridge.lost.is_some() && bridge.uid == pod.uid.to_string())
+        };
+        let living = self.pods.iter().filter(|pod| pod.is_alive() && !is_lost(pod)).count();
         if i32::try_from(living).expect("the count is small") > self.rules.max {
             self.fail(&format!("{living} pods, at most {} are allowed", self.rules.max));
         }

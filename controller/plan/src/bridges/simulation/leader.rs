@@ -189,6 +189,7 @@ impl World {
         match action {
             Action::Create { name, port, attempt, protected_until } => {
                 self.create(name, *port, *attempt, *protected_until);
+                self.check_max(&view.bridges);
             }
             Action::Remember { uid, memory, .. } => {
                 let index = self.find_unchanged(uid, version_of(uid))?;
@@ -254,7 +255,6 @@ impl World {
             never_exits,
             ..SimPod::default()
         });
-        self.check_max();
         self.check_port(port);
         self.check_backoff();
     }
