@@ -39,8 +39,7 @@ fn built_objects(jitsi: &Jitsi) -> Vec<Value> {
     let model = validate::shard(&shard, &Defaults::default(), None).unwrap();
     let secrets = Secrets::generate(&mut StdRng::seed_from_u64(1));
     let state = Some(ShardState::Ready);
-    let shard_objects =
-        build::shard(ShardInput { model: &model, secrets: &secrets, state, in_use: true, running: None, kinds });
+    let shard_objects = build::shard(ShardInput { model: &model, secrets: &secrets, state, in_use: true, kinds });
     let mut all: Vec<Value> =
         jitsi_objects.all().into_iter().chain(shard_objects.all()).map(Object::document).collect();
     shard.metadata.uid = None;

@@ -20,14 +20,7 @@ fn allowed_network() -> String {
     let shard = JitsiShard::new("alone", serde_json::from_value(json!({"domain": "m.org", "metrics": true})).unwrap());
     let model = validate::shard(&shard, &Defaults::default(), None).unwrap();
     let secrets = Secrets::generate(&mut StdRng::seed_from_u64(1));
-    let input = ShardInput {
-        model: &model,
-        secrets: &secrets,
-        state: None,
-        in_use: false,
-        running: None,
-        kinds: Kinds::default(),
-    };
+    let input = ShardInput { model: &model, secrets: &secrets, state: None, in_use: false, kinds: Kinds::default() };
     let pod = build::shard(input).prosody.pod_template().unwrap().spec.clone().unwrap();
     let mut variables = pod.containers[0].env.iter().flatten();
     variables.find(|variable| variable.name == "PROSODY_METRICS_ALLOWED_CIDR").unwrap().value.clone().unwrap()

@@ -1,7 +1,6 @@
 //! Builds the objects of a shard.
 
 use controller_api::ShardState;
-use k8s_openapi::api::apps::v1::StatefulSet;
 
 use super::{
     objects::ShardObjects,
@@ -34,17 +33,15 @@ pub struct ShardInput<'a> {
     /// Whether the shard has conferences or may get one at any moment. If so, Prosody, Jicofo and the last web pod must
     /// not be evicted.
     pub in_use: bool,
-    /// The existing StatefulSet of Prosody.
-    pub running: Option<&'a StatefulSet>,
     /// The optional resource kinds that the cluster supports.
     pub kinds: Kinds,
 }
 
 /// Builds all objects of a shard.
 pub fn shard(input: ShardInput<'_>) -> ShardObjects {
-    let ShardInput { model, secrets, state, in_use, running, kinds } = input;
+    let ShardInput { model, secrets, state, in_use, kinds } = input;
     let shard = components::wire(model);
-    let context = ShardContext { shard: &shard, state, running, revision: &signalling_revision(model) };
+    let context = ShardContext { shard: &shard, state, revision: &signalling_revision(model) };
 
     let mut objects = ShardObjects::new(shard.env_config_map());
     for definition in components::in_shard(model) {

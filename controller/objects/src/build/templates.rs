@@ -35,7 +35,7 @@ pub(super) fn is_generated(shard: &ShardModel, name: &str) -> bool {
 /// Calls `visit` with each pod template of a shard, before the overlays are merged in.
 pub(super) fn visit_shard(model: &ShardModel, mut visit: impl FnMut(&Descriptor, &PodTemplateSpec)) {
     let shard = components::wire(model);
-    let context = ShardContext { shard: &shard, state: None, running: None, revision: "" };
+    let context = ShardContext { shard: &shard, state: None, revision: "" };
 
     for definition in components::in_shard(model) {
         let objects = definition.shard_objects(&context);

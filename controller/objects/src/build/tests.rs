@@ -82,7 +82,7 @@ pub(crate) fn jitsi_secrets() -> JitsiSecrets {
 }
 
 pub(crate) fn build_shard(model: &ShardModel, state: Option<ShardState>) -> ShardObjects {
-    shard(ShardInput { model, secrets: &secrets(), state, in_use: true, running: None, kinds: ALL_KINDS })
+    shard(ShardInput { model, secrets: &secrets(), state, in_use: true, kinds: ALL_KINDS })
 }
 
 pub(crate) fn build_jitsi(model: &JitsiModel) -> JitsiObjects {

@@ -75,7 +75,7 @@ impl Definition for Prosody {
 
     fn shard_objects(&self, context: &ShardContext<'_>) -> Vec<Object> {
         let model = context.shard.model;
-        let with_brewery_module = brewery::should_load(model, context.running, context.revision);
+        let with_brewery_module = brewery::should_load(model);
         let stateful_set =
             objects::stateful_set(context.shard, with_brewery_module).annotated(SIGNALLING_REVISION, context.revision);
 

@@ -1,7 +1,6 @@
 //! The inputs from which a component builds its objects.
 
 use controller_api::ShardState;
-use k8s_openapi::api::apps::v1::StatefulSet;
 
 use super::{object::Kinds, secrets::JitsiSecrets, shard::WiredShard};
 use crate::model::JitsiModel;
@@ -11,8 +10,6 @@ pub(crate) struct ShardContext<'a> {
     pub(crate) shard: &'a WiredShard<'a>,
     /// The state that is announced to the proxies, if any.
     pub(crate) state: Option<ShardState>,
-    /// The existing StatefulSet of Prosody.
-    pub(crate) running: Option<&'a StatefulSet>,
     /// The signalling revision: the checksum of the settings whose change restarts Prosody or Jicofo. It is set on
     /// workloads and not on their pod templates, so that a new revision alone restarts no pods.
     pub(crate) revision: &'a str,

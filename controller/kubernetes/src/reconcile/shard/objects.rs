@@ -26,10 +26,7 @@ impl ShardReconciler<'_> {
         let secrets = Secrets::keep_or_generate(existing.as_ref(), &mut common::random::generator());
 
         let in_use = self.eviction().is_refused();
-        let running = self.live.typed("StatefulSet", &name(&model.name, Component::Prosody));
-        let running = running.as_ref();
-        let mut objects =
-            build::shard(ShardInput { model, secrets: &secrets, state, in_use, running, kinds: self.kinds });
+        let mut objects = build::shard(ShardInput { model, secrets: &secrets, state, in_use, kinds: self.kinds });
 
         if let Some(values) = &self.login_values {
             self.read_login_from_copies(&mut objects, model, values);

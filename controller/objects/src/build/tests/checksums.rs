@@ -6,7 +6,6 @@
 use std::{collections::BTreeMap, fs};
 
 use controller_api::ExposureType;
-use k8s_openapi::api::apps::v1::StatefulSet;
 use testkit::repository::{assert_matches_golden_file, file};
 
 use super::*;
@@ -64,11 +63,8 @@ fn cases() -> Vec<(String, Jitsi)> {
 /// Returns the objects and pods of a shard, first with default inputs and then with every optional input set.
 fn shard_documents(model: &ShardModel) -> Vec<Value> {
     let secrets = secrets();
-    let plain =
-        ShardInput { model, secrets: &secrets, state: None, in_use: false, running: None, kinds: Kinds::default() };
-    let running = StatefulSet::default();
-    let full =
-        ShardInput { state: Some(ShardState::Ready), in_use: true, running: Some(&running), kinds: ALL_KINDS, ..plain };
+    let plain = ShardInput { model, secrets: &secrets, state: None, in_use: false, kinds: Kinds::default() };
+    let full = ShardInput { state: Some(ShardState::Ready), in_use: true, kinds: ALL_KINDS, ..plain };
     let mut documents = Vec::new();
     for objects in [shard(plain), shard(full)] {
         documents.extend(objects.all().into_iter().chain(objects.held_together()).map(Object::document));

@@ -7,14 +7,7 @@ use super::{shell::Shell, *};
 fn budgets_block_eviction_while_a_shard_is_in_use() {
     let model = shard_model(&sample());
     let budget = |in_use: bool| {
-        let input = ShardInput {
-            model: &model,
-            secrets: &secrets(),
-            state: None,
-            in_use,
-            running: None,
-            kinds: Kinds::default(),
-        };
+        let input = ShardInput { model: &model, secrets: &secrets(), state: None, in_use, kinds: Kinds::default() };
         let budgets = shard(input).policies.into_iter().filter(|object| object.kind() == "PodDisruptionBudget");
         let specs: Vec<_> = budgets.map(|object| object.document()["spec"].clone()).collect();
         // For bare pods, Kubernetes supports only an absolute `minAvailable`.
@@ -32,7 +25,7 @@ fn unsupported_kinds_are_not_built() {
     let parent = jitsi_model(&maximal());
     let unknown = |kind: &str| kind == "PodMonitor" || kind == "HTTPRoute";
     let count = |kinds: Kinds| {
-        let input = ShardInput { model: &model, secrets: &secrets(), state: None, in_use: true, running: None, kinds };
+        let input = ShardInput { model: &model, secrets: &secrets(), state: None, in_use: true, kinds };
         let shard = shard(input);
         let edge = jitsi(JitsiInput { model: &parent, secrets: &jitsi_secrets(), kinds });
         shard.all().into_iter().chain(edge.all()).filter(|object| unknown(&object.kind())).count()

@@ -1,14 +1,9 @@
 //! A custom Prosody module that makes Jicofo reinvite participants as soon as their bridge has restarted after a crash.
 //! It also removes an idle recorder from the brewery as soon as its connection closes.
 //!
-//! The module is not important enough to restart Prosody for it. It is therefore not part of the signalling revision,
-//! and is not added to a Prosody that already runs without it.
+//! The module is not important enough to restart Prosody for it. It is therefore not part of the signalling revision.
 
-use controller_api::SIGNALLING_REVISION;
-use k8s_openapi::api::{
-    apps::v1::StatefulSet,
-    core::v1::{ConfigMap, EnvVar, Volume, VolumeMount},
-};
+use k8s_openapi::api::core::v1::{ConfigMap, EnvVar, Volume, VolumeMount};
 
 use crate::{
     model::{Component, ShardModel},
@@ -30,22 +25,14 @@ fn name(model: &ShardModel) -> String {
     format!("{}-brewery", model.name)
 }
 
-/// Returns whether Prosody should load the module. `running` is the existing StatefulSet and `revision` the desired
-/// signalling revision.
-pub(super) fn should_load(model: &ShardModel, running: Option<&StatefulSet>, revision: &str) -> bool {
-    let runs_without = running.is_some_and(|running| {
-        let annotated = running.metadata.annotations.as_ref().and_then(|all| all.get(SIGNALLING_REVISION));
-        let volumes = running.spec.as_ref().and_then(|spec| spec.template.spec.as_ref()?.volumes.as_ref());
-        annotated.is_none_or(|existing| existing == revision)
-            && volumes.into_iter().flatten().all(|volume| volume.name != VOLUME)
-    });
-
+/// Returns whether Prosody should load the module.
+pub(super) fn should_load(model: &ShardModel) -> bool {
     // Skip the module in a customised pod: its file cannot be mounted into a read-only custom directory, and a module
     // list from `envFrom` cannot be extended.
     let is_customised = model.prosody.mounts.iter().any(|mount| mount.mount_path.trim_end_matches('/') == DIRECTORY)
         || !model.prosody.env_from.is_empty();
 
-    !runs_without && !is_customised
+    !is_customised
 }
 
 /// Returns the ConfigMap with the module.
