@@ -2875,9 +2875,8 @@ spec:
                     type: string
                   gracefulShutdown:
                     description: |-
-                      Adds the preStop hook to a bridge DaemonSet that was created without one. Adding the hook restarts the
-                      DaemonSet's bridges. New shards do not need this field, because their bridges always wait for calls to end when
-                      their pods are deleted or evicted. Defaults to false.
+                      Has no effect, because bridges always wait for calls to end when their pods are deleted or evicted. Defaults to
+                      false.
                     type: boolean
                   gracefulShutdownTimeout:
                     description: |-
@@ -10449,9 +10448,8 @@ spec:
                     type: string
                   gracefulShutdown:
                     description: |-
-                      Adds the preStop hook to a bridge DaemonSet that was created without one. Adding the hook restarts the
-                      DaemonSet's bridges. New shards do not need this field, because their bridges always wait for calls to end when
-                      their pods are deleted or evicted. Defaults to false.
+                      Has no effect, because bridges always wait for calls to end when their pods are deleted or evicted. Defaults to
+                      false.
                     type: boolean
                   gracefulShutdownTimeout:
                     description: |-

@@ -4521,6 +4521,10 @@ spec:
             secretKeyRef:
               key: JIBRI_RECORDER_PASSWORD
               name: jitsi-sample-0-secrets
+        - name: XMPP_INTERNAL_MUC_MODULES
+          value: roompin_brewery
+        - name: ROOMPIN_JICOFO_URL
+          value: http://jitsi-sample-0-jicofo.default.svc.cluster.local:8888
         - name: XMPP_MUC_MODULES
           value: roompin
         envFrom:
@@ -4574,6 +4578,10 @@ spec:
           name: config
         - mountPath: /var/lib/prosody
           name: data
+        - mountPath: /prosody-plugins/mod_roompin_brewery.lua
+          name: roompin-brewery
+          readOnly: true
+          subPath: mod_roompin_brewery.lua
         - mountPath: /prosody-plugins/mod_roompin
           name: roompin-module
           readOnly: true
@@ -4601,6 +4609,12 @@ spec:
         name: config
       - emptyDir: {}
         name: data
+      - configMap:
+          items:
+          - key: mod_roompin_brewery.lua
+            path: mod_roompin_brewery.lua
+          name: jitsi-sample-0-brewery
+        name: roompin-brewery
       - configMap:
           name: jitsi-sample-0-module
         name: roompin-module
