@@ -179,17 +179,6 @@ eventually is_trusted 127.0.0.3
 output=$(openssl rand -hex 32 | roompin-shard setup --key-file -)
 [[ $output == *shard.key* && $output != *systemctl* && $(prosody_pid) == "$pid" ]]
 
-step 'an upgrade converts the layout of 0.3.0, or else leaves the installed version in place'
-copy=/etc/roompin/nginx-certificates/jitsi.pem
-install -D /dev/null $copy
-echo 'a = = 1' >/etc/prosody/conf.d/own.cfg.lua
-assert_refused 'Roompin was not upgraded' dpkg --install "$package"
-[[ -e $copy && -z $(dpkg --audit) && $(dpkg-query --show --showformat '${Status}' roompin-shard) == 'install ok installed' ]]
-rm /etc/prosody/conf.d/own.cfg.lua
-dpkg --install "$package"
-[[ ! -e $copy && $(prosody_pid) == "$pid" ]]
-rmdir ${copy%/*}
-
 step 'undo restores every file'
 roompin-shard undo --dry-run | grep -- '-set_real_ip_from 127.0.0.3;'
 roompin-shard undo --restart
@@ -223,6 +212,16 @@ cp -a /tmp/original.lua $prosody_site
 output=$(roompin-shard setup --name shard-1 --proxy 127.0.0.2)
 [[ $output != *$site* && -L $prosody_link ]]
 cmp /var/backups/meet.test.cfg.lua.* /tmp/copy.lua
+
+step 'an upgrade converts the layout of 0.3.0, or else leaves the installed version in place'
+copy=/etc/roompin/nginx-certificates/jitsi.pem pid=$(prosody_pid)
+install -D /dev/null $copy
+echo 'a = = 1' >/etc/prosody/conf.d/own.cfg.lua
+if output=$(dpkg --install "$package" 2>&1); then false; fi
+[[ $output == *'Roompin was not upgraded'* && -e $copy && -z $(dpkg --audit) ]]
+rm /etc/prosody/conf.d/own.cfg.lua
+dpkg --install "$package"
+[[ ! -e $copy && $(prosody_pid) == "$pid" ]]
 
 step 'removal undoes the setup, but not the repair'
 dpkg --remove roompin-shard

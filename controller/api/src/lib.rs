@@ -4,10 +4,8 @@
 //! same [`ShardTemplate`], so a standalone shard uses the same fields as a Jitsi. Fields inherited from
 //! jitsi-kubernetes-operator keep their names and meaning. All other fields are optional.
 //!
-//! These types apply no defaults: `controller::validate` resolves all of them in one place. The exception is `shards`,
+//! These types apply no defaults: `controller_objects::validate` resolves all of them in one place. The exception is `shards`,
 //! because the scale subresource requires the field to be present.
-//!
-//! This crate is internal. Other programs use its stable items through `controller::api`.
 #![allow(unreachable_pub, reason = "KubeSchema repeats each type inside a function")]
 
 mod autoscaling;

@@ -18,8 +18,6 @@
 //! Persistent state, such as the time a drain started or a shard became empty, is not kept in this crate. The caller
 //! stores it, in a resource's status, in pod annotations or on disk, so that another process can resume where this one
 //! stopped.
-//!
-//! This crate is internal. Other programs use its stable items through `controller::plan`.
 
 pub mod bridge_group;
 pub mod bridges;

@@ -29,7 +29,7 @@ pub struct RoutedShard {
     operator: Option<ShardState>,
     weight: u32,
     present: Option<bool>,
-    /// `None` if the check is off, or if the proxy is of an earlier release.
+    /// `None` if the check is off.
     meeting_check: Option<MeetingCheck>,
     stricter_shard: Option<String>,
 }

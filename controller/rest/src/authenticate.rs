@@ -36,7 +36,7 @@ pub(super) async fn require(
         }
         Err((reason, refusal)) => {
             backend.metrics().refused(reason);
-            tracing::debug!( reason, %refusal, "authentication failed");
+            tracing::debug!(reason, %refusal, "authentication failed");
             if scope == Scope::Sidecars {
                 backend.sidecar_refused(&refusal, auth::address(request.extensions().get()));
             }

@@ -2,8 +2,6 @@
 //!
 //! Every default is a named constant in [`defaults`], with its rationale. `proxy/config/fields.yaml` describes
 //! each field for operators. [`Config::load`] reads a file and reports all of its errors at once.
-//!
-//! This crate is internal. Other programs use its stable items through `proxy::config`.
 
 pub mod account_key;
 mod acme;

@@ -178,7 +178,6 @@ fn banned_pattern(field: &Field<'_>) -> Result<Pattern, String> {
     ban::parse(text)
 }
 
-/// Reads the section, and also returns whether the rejoin is automatic.
 fn tunnels(mut s: Section<'_>, has_jitsi: bool) -> Tunnels {
     let defaults = Tunnels::default();
 

@@ -3,8 +3,6 @@
 //! After the import, a request gets the same result as from HAProxy, or else the report marks the responsible line as
 //! needing a decision by the operator. An unknown line is never fatal, and the result passes `roompin-proxy check`. If
 //! a marked line may restrict access, the result does not start.
-//!
-//! This crate is internal. Other programs use its stable items through `proxy::import`.
 
 pub mod command;
 mod context;

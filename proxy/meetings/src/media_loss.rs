@@ -73,7 +73,7 @@ pub(crate) async fn respond(
     }
 
     let reports = report.share(meetings, since_move);
-    tracing::debug!( %room, ?reports, "participant has lost its media");
+    tracing::debug!(%room, ?reports, "participant has lost its media");
     if reports.is_majority() {
         meetings.failure_reports.report(view.shard);
     }

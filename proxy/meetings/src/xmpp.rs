@@ -199,11 +199,11 @@ impl XmppHooks for XmppSession {
         let verdict = self.verdict(room);
         match verdict {
             Verdict::Rejoin(_) => {
-                tracing::debug!( %room, "asking the client of a moved room to rejoin");
+                tracing::debug!(%room, "asking the client of a moved room to rejoin");
                 routing.metrics.rejoin_requests.inc();
             }
             Verdict::Leave(..) => {
-                tracing::debug!( %room, "asking the recorder or mobile app of a moved room to leave");
+                tracing::debug!(%room, "asking the recorder or mobile app of a moved room to leave");
             }
             // A client that is closing this tunnel is not logged here. Whether it has to reload is decided when it
             // tries to resume.
@@ -226,5 +226,5 @@ impl XmppHooks for XmppSession {
 }
 
 fn log_reload(room: RoomKey, reason: Reason) {
-    tracing::debug!( %room, %reason, "client of a moved room has to reload");
+    tracing::debug!(%room, %reason, "client of a moved room has to reload");
 }

@@ -93,7 +93,9 @@ mod tests {
             let written = serde_json::to_value(item).unwrap();
             let mut sample: Value = serde_json::from_str(line).unwrap();
             if let Some(fields) = sample.as_object_mut() {
-                fields.retain(|name, _| !["failing_since", "is_broken"].contains(&name.as_str()));
+                // The last release needs only the presence of one of these fields.
+                fields.remove("failing_since");
+                fields.entry("is_broken").and_modify(|value| *value = false.into());
             }
             assert!(is_contained(&sample, &written), "{line} became {written}");
         }

@@ -70,7 +70,7 @@ impl Overrides {
     ///
     /// The greater `(at, by)` wins, so merging is commutative, associative and idempotent. A replica should never use
     /// the same timestamp twice; if it does, the stricter state wins. If two overrides differ only in that one has a
-    /// weight, the one with the weight wins, because older releases drop the weight when they forward an override.
+    /// weight, the one with the weight wins, because a replica's status has each override without its weight.
     pub(super) fn merge(&mut self, shard_override: ShardOverride) -> bool {
         let rank = |shard_override: &ShardOverride| {
             (shard_override.at, shard_override.by, shard_override.state, shard_override.weight)

@@ -173,7 +173,7 @@ pub struct Shutdown {
     /// machine counts from this time.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub acknowledged: Option<Timestamp>,
-    /// Used only by earlier releases, and kept for a downgrade.
+    /// Unused, but part of the stored format.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     empty_since: Option<Timestamp>,
 }

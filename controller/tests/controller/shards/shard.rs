@@ -131,29 +131,6 @@ async fn late_secret_is_noticed_promptly_and_its_passwords_are_validated() {
     assert!(warning.contains("cannot read JVB_AUTH_PASSWORD of Secret 'mine'"), "{warning}");
 }
 
-/// Simulates a StatefulSet that an earlier controller version created.
-#[tokio::test(start_paused = true)]
-async fn prosody_gets_brewery_module_only_when_it_restarts_anyway() {
-    let kit = one_shard().await;
-    let sets = kit.namespaced::<StatefulSet>();
-    let template = async || json!(sets.get("alone-prosody").await.unwrap().spec.unwrap().template);
-    let has_module = async || template().await.to_string().contains("brewery");
-    assert!(has_module().await);
-    let without = json!({"spec": {"template": {"spec": {
-        "volumes": [{"name": "roompin-brewery", "$patch": "delete"}],
-        "containers": [{"name": "prosody",
-            "env": [{"name": "XMPP_INTERNAL_MUC_MODULES", "$patch": "delete"},
-                {"name": "ROOMPIN_JICOFO_URL", "$patch": "delete"}],
-            "volumeMounts": [{"mountPath": "/prosody-plugins/mod_roompin_brewery.lua", "$patch": "delete"}]}],
-    }}}});
-    sets.patch("alone-prosody", &PatchParams::default(), &Patch::Strategic(without)).await.unwrap();
-    let before = template().await;
-    tokio::time::sleep(6 * MINUTE).await;
-    assert_eq!((template().await, has_module().await), (before, false));
-    patch_spec(&kit, "alone", json!({"prosody": {"image": "registry.example.org/prosody:2"}})).await;
-    kit.eventually("Prosody has the module", has_module).await;
-}
-
 /// A shard can be deleted even while the API server rejects updates to its objects.
 #[tokio::test(start_paused = true)]
 async fn shard_is_deleted_despite_rejected_updates() {

@@ -206,11 +206,11 @@ impl Checker {
             let fitness = self.assess(shard, is_site_served, &logins).filter(|fitness| *fitness != shard.fitness)?;
             match &fitness {
                 Fitness::Failing { why, .. } | Fitness::Exposed(why) | Fitness::Suspect(why) | Fitness::Slow(why) => {
-                    tracing::warn!( shard = %shard.name, why, "the meeting check fails");
+                    tracing::warn!(shard = %shard.name, why, "the meeting check fails");
                 }
-                Fitness::Fit => tracing::info!( shard = %shard.name, "the meeting check passes"),
+                Fitness::Fit => tracing::info!(shard = %shard.name, "the meeting check passes"),
                 _ => {
-                    tracing::debug!( shard = %shard.name, ?fitness, "the meeting check has a new result");
+                    tracing::debug!(shard = %shard.name, ?fitness, "the meeting check has a new result");
                 }
             }
             Some((shard.name.clone(), fitness))

@@ -162,7 +162,7 @@ impl XmppSession {
             return Ok(());
         }
 
-        tracing::debug!( %room, "client waits for its shard's Jicofo and bridges");
+        tracing::debug!(%room, "client waits for its shard's Jicofo and bridges");
         let _waiting = GaugeGuard::new(&routing.metrics.requests_waiting);
         let deadline = Instant::now() + RESTART_TIMEOUT;
         let mut bytes = [0; 512];

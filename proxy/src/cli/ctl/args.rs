@@ -24,7 +24,7 @@ pub(crate) struct Ctl {
 }
 
 impl Ctl {
-    /// Interprets the `-c` of `top`. A number is the count, because scripts for earlier releases use it that way.
+    /// Interprets the `-c` of `top`. A number is the count, as the manual says.
     pub(super) fn resolve_short_option(mut self) -> Self {
         let Command::Top { count, config_or_count: Some(value), .. } = &mut self.command else { return self };
 

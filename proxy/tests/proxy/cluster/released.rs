@@ -1,4 +1,4 @@
-//! Tests a cluster in which some replicas run an earlier release, with or without a grace period for failing shards.
+//! Tests a cluster in which some replicas run the last release.
 
 use std::{collections::BTreeMap, env, path::PathBuf, time::Duration};
 

@@ -18,6 +18,6 @@ pub(in crate::rest) async fn record(rest: &Rest, pod: &Pod, entry: fn(Vec<String
 
     let item = Item { at: rest.now(), entry: entry(vec![pod.name_any()]) };
     if let Err(error) = append(&rest.client, None, &shard, kind, &[item]).await {
-        tracing::warn!( %error, "cannot write the audit log");
+        tracing::warn!(%error, "cannot write the audit log");
     }
 }

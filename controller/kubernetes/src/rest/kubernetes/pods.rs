@@ -189,7 +189,7 @@ async fn reconfigure(rest: &Rest, name: &str) -> Result<Vec<InstanceState>, Refu
         let instances = notified.iter().map(|instance| instance.id.clone()).collect();
         let item = Item { at: now, entry: Entry::ReconfigureAsked { instances } };
         if let Err(error) = audit::append(&rest.client, None, &found.shard, found.kind, &[item]).await {
-            tracing::warn!( %error, "cannot write the audit log");
+            tracing::warn!(%error, "cannot write the audit log");
         }
     }
 

@@ -2,7 +2,7 @@
 
 use super::*;
 
-/// The expected revisions are those of the first release. Changing one replaces the shards of every user who updates.
+/// The expected revisions are those of release 0.4.0. Changing one replaces the shards of every user who updates.
 #[test]
 fn signalling_revision_is_unchanged_for_a_pinned_image_tag() {
     let earlier = jitsi_resource(include_str!("../../../../tests/data/earlier.yaml"));

@@ -109,7 +109,7 @@ impl Writer {
         self.list(&status.orders, Self::shard_override);
     }
 
-    /// Writes an override without its weight, which older releases cannot decode.
+    /// Writes an override without its weight, which travels in `Message::Weights`.
     pub(super) fn shard_override(&mut self, shard_override: &ShardOverride) {
         self.name(&shard_override.shard);
         self.option(shard_override.state, |writer, state| writer.u8(state as u8));
