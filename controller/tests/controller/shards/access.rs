@@ -20,13 +20,14 @@ use crate::support::TestController;
 const USER: &str = "access";
 
 /// Permissions that are required although this test does not use them.
-const EXPECTED_UNUSED: [(&str, &str); 6] = [
+const EXPECTED_UNUSED: [(&str, &str); 7] = [
     // The proxies' Role grants these permissions, and the creator of a Role must hold every permission that the Role
     // grants.
     ("get", "endpointslices"),
     ("list", "endpointslices"),
     ("watch", "endpointslices"),
-    // The OwnerReferencesPermissionEnforcement admission plugin requires these.
+    // The OwnerReferencesPermissionEnforcement admission plugin requires these, the first to adopt a Secret.
+    ("delete", "secrets"),
     ("update", "jitsis/finalizers"),
     ("update", "jitsishards/finalizers"),
     // The controller fetches a recorder's pod if the recorder sends a report before the pod is cached, and before it

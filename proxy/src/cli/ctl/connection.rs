@@ -44,7 +44,9 @@ impl Connection {
         let admin = match &self.config {
             Some(file) => Some(Admin::load(file).map_err(|errors| CtlError::Usage(errors.to_string()))?),
             None if address.is_none() && default_file.exists() => {
-                Admin::load(default_file).map_err(|errors| problem = Some(errors.to_string())).ok()
+                // The default address could be that of another site's proxy.
+                let unknown = |errors| CtlError::Usage(format!("{errors}\nTo name the admin port yourself, use --address."));
+                Some(Admin::load(default_file).map_err(unknown)?)
             }
             None => None,
         };
@@ -110,7 +112,7 @@ mod tests {
         assert_eq!(resolve(&implicit, None), (default.to_string(), None, false), "no file");
 
         fs::write(&file, "admin: {").unwrap();
-        assert_eq!(resolve(&implicit, None), (default.to_string(), None, true), "invalid file");
+        assert!(implicit.resolve(|_| None, &file).is_err(), "invalid file");
 
         fs::write(&file, format!("admin: {{address: {}, token_file: token}}\nthreads: x", configured.port())).unwrap();
         assert_eq!(resolve(&implicit, None), (configured.to_string(), None, true), "unreadable token");
