@@ -45,7 +45,8 @@ impl Connection {
             Some(file) => Some(Admin::load(file).map_err(|errors| CtlError::Usage(errors.to_string()))?),
             None if address.is_none() && default_file.exists() => {
                 // The default address could be that of another site's proxy.
-                let unknown = |errors| CtlError::Usage(format!("{errors}\nTo name the admin port yourself, use --address."));
+                let unknown =
+                    |errors| CtlError::Usage(format!("{errors}\nTo name the admin port yourself, use --address."));
                 Some(Admin::load(default_file).map_err(unknown)?)
             }
             None => None,
