@@ -32,27 +32,27 @@ VERSUS = --summary-only --rounds 5 --duration 800ms --split-rooms 4000
 # `--all-targets` alone omits the suites that have `test = false`.
 ALL_TARGETS = --lib --bins --examples --test '*'
 ACTIONLINT_VERSION := 1.7.12
-AWS_CLI_VERSION := 1.46.2
-AXE_VERSION := 4.14.1
+AWS_CLI_VERSION := 1.46.3
+AXE_VERSION := 4.14.2
 CARGO_CYCLONEDX_VERSION := 0.5.10
-CRYPTOGRAPHY_VERSION := 48.0.0
+CRYPTOGRAPHY_VERSION := 51.0.1
 DENY_VERSION := 0.20.2
-FLASK_CORS_VERSION := 6.0.1
-FLASK_VERSION := 3.1.2
+FLASK_CORS_VERSION := 6.1.0
+FLASK_VERSION := 3.1.3
 FUZZ_VERSION := 0.13.2
-export GO_VERSION := 1.26.6
+export GO_VERSION := 1.27.5
 HELM_SDK_VERSION := 0.2.2
 HELM_VERSION := 3.17.3.post1
 # The wheel for Linux on x86_64. The job that signs a release runs it.
 HELM_SHA256 := 7cff20127e0e9dbc28f3fd4a809f97d21b5dc45fc2449b0935efbf3736d04904
-MDBOOK_VERSION := 0.5.2
+MDBOOK_VERSION := 0.5.4
 MERMAID_VERSION := 13.0.0
 MOTO_VERSION := 5.2.7
-MYPY_VERSION := 2.4.1
-OCI_VERSION := 2.195.0
+MYPY_VERSION := 2.5.0
+OCI_VERSION := 2.195.1
 PLAYWRIGHT_VERSION := 1.66.1
-PYYAML_VERSION := 6.0.3
-RUFF_VERSION := 0.17.5
+PYYAML_VERSION := 6.0.5
+RUFF_VERSION := 0.17.9
 SCHEMATHESIS_VERSION := 4.32.5
 # The last release, with which the current code must upgrade, roll back and share a cluster.
 RELEASE := 729eda2c
@@ -74,12 +74,12 @@ CLOUD_PACKAGES = hcloud:hcloud-cli jq curl shellcheck unshare:util-linux ip:ipro
 FRONT_PACKAGES = nginx apache2:apache2-bin curl openssl python3 mount unshare:util-linux ip:iproute2
 PACKAGING_PACKAGES = objcopy:binutils dpkg-shlibdeps:dpkg-dev jq python3
 RELEASE_PACKAGES = apt-ftparchive:apt-utils gpg gpg-agent docker-registry git unshare:util-linux ip:iproute2
-GATE_PACKAGES = git haproxy prosody nginx node:nodejs /usr/share/lua/5.4/cjson:lua-cjson /usr/share/lua/5.4/openssl.lua:lua-luaossl
+GATE_PACKAGES = git haproxy prosody prometheus nginx node:nodejs /usr/share/lua/5.4/cjson:lua-cjson /usr/share/lua/5.4/openssl.lua:lua-luaossl
 JITSI_PACKAGES = $(GATE_PACKAGES) chromium ffmpeg java:default-jre-headless curl npm nft:nftables mount unshare:util-linux ip:iproute2 \
 	/usr/share/lua/5.1/basexx.lua:lua-basexx /usr/share/lua/5.1/inspect.lua:lua-inspect
 TEST_PACKAGES = $(BUILD_PACKAGES) $(GATE_PACKAGES) $(BENCH_PACKAGES) $(CLOUD_PACKAGES) $(PACKAGING_PACKAGES) $(RELEASE_PACKAGES) \
 	$(FRONT_PACKAGES) \
-	prometheus promtool:prometheus kubectl:kubernetes-client chromium chromedriver:chromium-driver firefox-esr \
+	promtool:prometheus kubectl:kubernetes-client chromium chromedriver:chromium-driver firefox-esr \
 	javac:default-jdk-headless mvn:maven npm ffmpeg faketime pebble certbot keepalived nft:nftables certutil:libnss3-tools pgrep:procps \
 	debootstrap lintian systemd-nspawn:systemd-container /var/lib/dpkg/info/python3-venv.list:python3-venv \
 	$(call PYTHON_MODULES,aiohttp aiortc socketio)
@@ -306,7 +306,7 @@ lint-scripts: shard-tools ## Lint and type-check the shell, Python, JavaScript a
 
 workflows:
 	@test -x target/actionlint/actionlint || \
-	GOBIN=$$PWD/target/actionlint "$$(.ci/need-go 1.24)" install \
+	GOBIN=$$PWD/target/actionlint "$$(.ci/need-go 1.27)" install \
 	github.com/rhysd/actionlint/cmd/actionlint@v$(ACTIONLINT_VERSION)
 	target/actionlint/actionlint
 

@@ -3,7 +3,7 @@
 # This is the plain build, and needs BuildKit. `make dist` writes a build context with faster binaries.
 # The entry point is `roompin-proxy`. The controller's pods set their command to `/usr/local/bin/roompin-controller`.
 
-FROM docker.io/library/rust:1.95-slim-bookworm AS build
+FROM docker.io/library/rust:1.100-slim-bookworm AS build
 RUN apt-get update && apt-get install -y --no-install-recommends build-essential cmake && rm -rf /var/lib/apt/lists/*
 WORKDIR /src
 COPY . .

@@ -45,9 +45,11 @@ jobs:
           docker run --rm --init --privileged \
             --volume "$PWD:/src" --workdir /src \
             --volume "$RUNNER_TEMP/bin/micromamba:/usr/local/bin/micromamba:ro" \
-            docker.io/library/rust:1.95-bookworm bash -euc '
+            docker.io/library/rust:1.100-bookworm bash -euc '
               git config --global --add safe.directory /src
               rustup component add clippy rustfmt
+              micromamba create --yes --quiet --prefix /opt/tools --channel conda-forge nodejs=26 python=3.15
+              mkdir /opt/bin && ln -s /opt/tools/bin/{node,npm,python3} /opt/bin && PATH=/opt/bin:$PATH
               .ci/run'
       - if: failure()
         uses: actions/upload-artifact@v7

@@ -35,7 +35,7 @@ jobs:
       - name: Run make test-jitsi
         run: |
           docker run --rm --init --privileged --shm-size 2g --volume "$PWD:/src" --workdir /src \
-            docker.io/library/rust:1.95-trixie bash -euc '
+            docker.io/library/rust:1.100-trixie bash -euc '
               git config --global --add safe.directory /src
               curl --silent --show-error --fail https://download.jitsi.org/jitsi-key.gpg.key >/etc/apt/keyrings/jitsi.asc
               echo "deb [signed-by=/etc/apt/keyrings/jitsi.asc] https://download.jitsi.org stable/" >/etc/apt/sources.list.d/jitsi.list

@@ -50,7 +50,7 @@ jobs:
             --volume /run/k3s/containerd:/run/k3s/containerd \
             --volume /etc/rancher/k3s/k3s.yaml:/k3s.yaml:ro \
             --env E2E_KUBECONFIG=/k3s.yaml --env LOAD_IMAGE='k3s ctr images import' --env ARGS='--skip node_drain' \
-            docker.io/library/rust:1.95-bookworm bash -euc '
+            docker.io/library/rust:1.100-bookworm bash -euc '
               git config --global --add safe.directory /src
               # k3s unpacks itself on first use and reports that on stderr, which the tests would treat as a warning.
               kubectl version --client

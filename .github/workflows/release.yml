@@ -15,7 +15,7 @@ jobs:
         machine: [ubuntu-24.04, ubuntu-24.04-arm]
     runs-on: ${{ matrix.machine }}
     # Binaries that are linked against Debian 12's glibc also run on newer systems.
-    container: docker.io/library/rust:1.95-bookworm
+    container: docker.io/library/rust:1.100-bookworm
     steps:
       - uses: actions/checkout@v7
       - run: .ci/packaging/check-version "$GITHUB_REF_NAME"

@@ -4,14 +4,10 @@
 /// returned unchanged.
 #[must_use]
 pub fn utf8(bytes: Vec<u8>) -> Vec<u8> {
-    let decode_utf16 = |unit: fn([u8; 2]) -> u16| {
-        let units: Vec<_> = bytes[2..].chunks_exact(2).map(|pair| unit([pair[0], pair[1]])).collect();
-        String::from_utf16_lossy(&units).into_bytes()
-    };
     match bytes.as_slice() {
         [0xef, 0xbb, 0xbf, text @ ..] => text.to_vec(),
-        [0xff, 0xfe, ..] => decode_utf16(u16::from_le_bytes),
-        [0xfe, 0xff, ..] => decode_utf16(u16::from_be_bytes),
+        [0xff, 0xfe, text @ ..] => String::from_utf16le_lossy(text).into_bytes(),
+        [0xfe, 0xff, text @ ..] => String::from_utf16be_lossy(text).into_bytes(),
         _ => bytes,
     }
 }

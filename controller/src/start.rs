@@ -31,13 +31,11 @@ const STACK_SIZE: usize = 8 * 1024 * 1024;
 type Failure = (u8, String);
 
 /// Runs the program with the process arguments.
-#[must_use]
 pub fn main() -> ExitCode {
     cli::dispatch(std::env::args_os(), &mut std::io::stdout(), &mut std::io::stderr(), start, start_machines)
 }
 
 /// Runs until SIGTERM.
-#[must_use]
 pub fn start(run: Run) -> ExitCode {
     run_process(&run.log_level.clone(), run.log_format, async {
         // Creating the key server's client spawns a task, which requires a runtime.

@@ -4,7 +4,7 @@
 #[cfg(test)]
 mod tests;
 
-use maud::{DOCTYPE, Markup, PreEscaped, html};
+use maud::{DOCTYPE, Html, html};
 use serde::Deserialize;
 use serde_json::Value;
 
@@ -52,7 +52,7 @@ impl Results {
                     meta name="viewport" content="width=device-width, initial-scale=1";
                     meta name="color-scheme" content="light dark";
                     title { "Roompin benchmark report" }
-                    style { (PreEscaped(STYLE)) }
+                    style { (Html::from_already_escaped_const(STYLE)) }
                 }
                 body {
                     h1 { "Roompin benchmark report" }
@@ -66,11 +66,11 @@ impl Results {
     }
 }
 
-fn missing(what: &str, command: &str) -> Markup {
+fn missing(what: &str, command: &str) -> Html {
     html! { p { (what) " is included in this report. " code { "roompin-loadtest " (command) } " creates one." } }
 }
 
-fn versus(run: &VersusRun) -> Markup {
+fn versus(run: &VersusRun) -> Html {
     let (machine, settings) = (&run.machine, &run.settings);
     let cores = match settings.proxy_core {
         Some(core) => {
@@ -114,7 +114,7 @@ fn versus(run: &VersusRun) -> Markup {
 }
 
 /// Renders runs of the same script against several proxies side by side.
-fn chaos(runs: &[ChaosRun]) -> Markup {
+fn chaos(runs: &[ChaosRun]) -> Html {
     let mut runs: Vec<&ChaosRun> = runs.iter().collect();
     // List Roompin first, as in the other tables.
     runs.sort_by_key(|run| run.target != "roompin");

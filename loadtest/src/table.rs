@@ -3,7 +3,7 @@
 use comfy_table::{
     Attribute, Cell as Shown, CellAlignment, Color, ContentArrangement, Table as Text, TableStyle, presets,
 };
-use maud::{Markup, html};
+use maud::{Html, html};
 
 /// The meaning of a cell, which determines its colour.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -109,7 +109,7 @@ impl Table {
         table
     }
 
-    pub(crate) fn html(&self) -> Markup {
+    pub(crate) fn html(&self) -> Html {
         html! {
             table {
                 thead { tr { @for name in &self.head { th { (name) } } } }

@@ -101,7 +101,7 @@ impl Table {
     /// Reserves capacity for one slot, unless there are already `max`. On success, the caller must insert a slot.
     fn reserve(&self, max: usize) -> bool {
         let one_more = |held: usize| (held < max).then_some(held + 1);
-        self.slot_count.fetch_update(Relaxed, Relaxed, one_more).is_ok()
+        self.slot_count.try_update(Relaxed, Relaxed, one_more).is_ok()
     }
 
     /// Releases the capacity of one slot.

@@ -96,7 +96,7 @@ fn step(state: RecorderState, isolated: bool) -> Option<Action> {
 
 /// Polls and manages the adopted recorders periodically, until the future is dropped.
 pub async fn sweep(context: &Arc<Context>, namespace: Option<&str>) -> Infallible {
-    let Some(adoption) = &context.defaults.adoption else { return std::future::pending().await };
+    let Some(adoption) = &context.defaults.adoption else { std::future::pending().await };
 
     loop {
         if let Err(error) = round(context, namespace, adoption).await {

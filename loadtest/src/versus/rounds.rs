@@ -172,6 +172,7 @@ impl Bench {
         let time = Duration::from_secs_f64(self.settings.seconds);
         // The warm-up lets connections and branch predictors settle.
         let pace = |rate| Pace::new(Some(rate), (time / 4).min(Duration::from_millis(500)), time);
+        #[expect(clippy::needless_range_loop, reason = "each round indexes the results of several subjects")]
         for round in 0..self.settings.rounds {
             self.next_step(&format!("half load, round {} of {}", round + 1, self.settings.rounds));
             for subject in self.subjects_where(|subject| subject.runs(Workload::RoundTrips)) {

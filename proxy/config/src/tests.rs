@@ -37,7 +37,7 @@ fn fixture_dir() -> TempDir {
     write("words.key", b"correct horse battery staple");
     write("zero.key", "00".repeat(32).as_bytes());
     // The last byte is part of the key and must not be trimmed as a newline.
-    let raw = (0..31).map(|n: u8| n.wrapping_mul(37).wrapping_add(130)).chain([b'\n']);
+    let raw = (0..31).map(|n: u8| n.wrapping_mul(37).wrapping_add(130)).chain(*b"\n");
     write("raw.key", &raw.collect::<Vec<_>>());
     for name in ["tls", "other"] {
         let [chain, key] = pem(name, 2099);

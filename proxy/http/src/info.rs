@@ -110,9 +110,8 @@ impl GeneratedId {
         let digit = |nibble: u8| b"0123456789abcdef"[usize::from(nibble & 0xf)];
 
         let mut digits = [0; 32];
-        for (pair, byte) in digits.chunks_exact_mut(2).zip(bytes) {
-            pair[0] = digit(byte >> 4);
-            pair[1] = digit(byte);
+        for (pair, byte) in digits.as_chunks_mut().0.iter_mut().zip(bytes) {
+            *pair = [digit(byte >> 4), digit(byte)];
         }
         Self(digits)
     }

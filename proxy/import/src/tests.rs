@@ -75,7 +75,7 @@ fn run(text: &str, arguments: &[&str]) -> Result<(String, String), String> {
 
     let cli = Cli::parse_from([&["import", "--quiet", file.to_str().unwrap()], arguments].concat());
     let (mut out, mut err) = (Vec::new(), Vec::new());
-    command::run(&cli.import, &mut out, &mut err)?;
+    _ = command::run(&cli.import, &mut out, &mut err)?;
     Ok((String::from_utf8(out).unwrap(), String::from_utf8(err).unwrap()))
 }
 

@@ -167,7 +167,7 @@ impl Slot {
     pub(crate) fn raise_last_seen(&self, at: Timestamp) {
         let later = |old: u64| (at.0.min(MAX_TIME) > old >> 16).then(|| packed(at, old & FLAG_MASK));
         // An error means that a later use is already recorded.
-        _ = self.seen_flags.fetch_update(Relaxed, Relaxed, later);
+        _ = self.seen_flags.try_update(Relaxed, Relaxed, later);
     }
 
     /// Returns whether the pin was used locally since the previous call. Needs only the read lock.

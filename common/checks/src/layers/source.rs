@@ -34,7 +34,12 @@ impl Source {
                     len
                 }
                 [first, ..] if first.starts_with(is_identifier_char) && previous != Some(".") => {
-                    let rest = tokens[at + 1..].chunks_exact(2).take_while(|pair| pair[0] == "::").map(|pair| pair[1]);
+                    let rest = tokens[at + 1..]
+                        .as_chunks::<2>()
+                        .0
+                        .iter()
+                        .take_while(|pair| pair[0] == "::")
+                        .map(|pair| pair[1]);
                     let path: Segments = [first].into_iter().chain(rest).map(str::to_owned).collect();
                     let len = 2 * path.len() - 1;
                     // A local variable can have the name of a re-exported function.

@@ -96,7 +96,7 @@ fn utf16_and_windows_1252_are_read() {
 
     for content in [utf16, b"PUBLIC_URL=a.org\r\nJWT_APP_ID=caf\xe9".to_vec()] {
         let directory = tempfile::tempdir().unwrap();
-        run(directory.path(), content);
+        _ = run(directory.path(), content);
         assert!(fs::read_to_string(directory.path().join("out")).unwrap().contains("JWT_APP_ID: café"));
     }
 }

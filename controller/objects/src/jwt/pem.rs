@@ -65,7 +65,7 @@ fn rsa_key(der: &[u8]) -> Option<Vec<u8>> {
         None => der,
     };
 
-    let modulus_and_exponent: [UintRef<'_>; 2] = first_value(pkcs1)?;
+    let modulus_and_exponent: [UintRef<'_>; 2] = first_value::<Vec<_>>(pkcs1)?.try_into().ok()?;
     modulus_and_exponent.to_der().ok()
 }
 

@@ -160,7 +160,7 @@ impl Head {
 
 /// Number of bytes to drop before a request line: the empty lines that old clients send after a body (RFC 9112 §2.2).
 pub(crate) fn leading_empty_lines(bytes: &[u8]) -> usize {
-    2 * bytes.chunks_exact(2).take_while(|pair| pair == b"\r\n").count()
+    2 * bytes.as_chunks().0.iter().take_while(|pair| *pair == b"\r\n").count()
 }
 
 /// Returns the length of the head in `bytes`, or `None` if it is incomplete. An earlier call already scanned the first

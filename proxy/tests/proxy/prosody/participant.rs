@@ -93,7 +93,7 @@ async fn run(
     publish: watch::Sender<ParticipantState>,
     mut outgoing: mpsc::UnboundedReceiver<String>,
 ) {
-    for attempt in 0_u64.. {
+    for attempt in 0..u64::MAX {
         let error = match run_session(&mut config, &publish, &mut outgoing).await {
             Ok(never) => match never {},
             Err(error) => error,

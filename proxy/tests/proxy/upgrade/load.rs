@@ -116,7 +116,7 @@ async fn run_client(client_index: usize, endpoints: Vec<Endpoint>, shared: Arc<S
         shared.closes.fetch_add(usize::from(closes), Relaxed);
         // If there are several endpoints, do not reuse the connection, because all requests would then go to the same
         // endpoint.
-        kept = Some(wire).filter(|_| keeps && !closes && endpoints.len() == 1);
+        kept = (keeps && !closes && endpoints.len() == 1).then_some(wire);
         sleep(REQUEST_INTERVAL).await;
     }
 }

@@ -2,13 +2,13 @@
 
 use aes::{
     Aes128, Aes192, Aes256,
-    cipher::{BlockDecryptMut, KeyIvInit, block_padding::Pkcs7},
+    cipher::{BlockModeDecrypt, KeyIvInit, block_padding::Pkcs7},
 };
 use aws_lc_rs::signature::RsaKeyPair;
 use base64::{Engine, engine::general_purpose::STANDARD};
 use cbc::Decryptor;
 use md5::{Digest, Md5};
-use pkcs8::EncryptedPrivateKeyInfo;
+use pkcs8::EncryptedPrivateKeyInfoRef;
 
 /// Parses the first private key in a PEM file. Text after the key, such as the label that Oracle's console appends, is
 /// ignored.
@@ -41,14 +41,14 @@ pub(super) fn parse(text: &str, passphrase: Option<&str>) -> Result<RsaKeyPair, 
 }
 
 fn decrypt_pkcs8(der: &[u8], passphrase: &str) -> Option<Vec<u8>> {
-    Some(EncryptedPrivateKeyInfo::try_from(der).ok()?.decrypt(passphrase).ok()?.as_bytes().to_vec())
+    Some(EncryptedPrivateKeyInfoRef::try_from(der).ok()?.decrypt(passphrase).ok()?.as_bytes().to_vec())
 }
 
 /// Decrypts the format of OpenSSL 1 (RFC 1423), which derives its key with `EVP_BytesToKey`.
 fn decrypt_pkcs1(data: &[u8], cipher: &str, passphrase: &str) -> Option<Vec<u8>> {
-    fn decrypt<D: KeyIvInit + BlockDecryptMut>(key: &[u8], iv: &[u8], data: &[u8]) -> Option<Vec<u8>> {
+    fn decrypt<D: KeyIvInit + BlockModeDecrypt>(key: &[u8], iv: &[u8], data: &[u8]) -> Option<Vec<u8>> {
         let decryptor = D::new_from_slices(key.get(..D::key_size())?, iv).ok()?;
-        decryptor.decrypt_padded_mut::<Pkcs7>(&mut data.to_vec()).ok().map(<[u8]>::to_vec)
+        decryptor.decrypt_padded::<Pkcs7>(&mut data.to_vec()).ok().map(<[u8]>::to_vec)
     }
 
     let (name, iv) = cipher.split_once(',')?;
