@@ -3,9 +3,9 @@
 use std::{env, path::PathBuf};
 
 fn main() {
-    // The directory is `target/PROFILE/build/PACKAGE/out`.
+    // The directory is `target/PROFILE/build/PACKAGE/HASH/out`.
     let out = PathBuf::from(env::var_os("OUT_DIR").expect("Cargo sets OUT_DIR"));
-    let programs = out.ancestors().nth(3).expect("OUT_DIR is inside the directory of the profile");
+    let programs = out.ancestors().nth(4).expect("OUT_DIR is inside the directory of the profile");
 
     println!("cargo::rustc-env=CARGO_BIN_EXE_roompin-proxy={}", programs.join("roompin-proxy").display());
     println!("cargo::rerun-if-changed=build.rs");
