@@ -132,7 +132,7 @@
 - path: shards.kubernetes
   shape: sections
   values: list
-  about: "[Services to watch](configuration/shards.md#kubernetes-discovery). Each matching Service is one shard."
+  about: "[Services to watch](configuration/shards.md#kubernetes-discovery). Each matching Service is one shard, unless `pod_label` is set."
 - path: shards.kubernetes[].selector
   default: "`apps.jit.si/shard-state`"
   values: label selector
@@ -145,6 +145,9 @@
   default: "`http`, or else the first"
   values: number or name
   about: Port of the web server, as declared in the Service or its pods.
+- path: shards.kubernetes[].pod_label
+  values: label key
+  about: Pod label with the shard's name, for a Service that has the web pods of several shards.
 - path: shards.kubernetes[].shard_label
   rare: true
   default: "`apps.jit.si/shard`"

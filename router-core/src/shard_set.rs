@@ -112,6 +112,12 @@ impl Shard {
         self.takes_rooms() && self.fitness.allows_meetings() && !self.is_lost()
     }
 
+    /// Returns whether this replica's health checks fail or time out.
+    #[must_use]
+    pub fn fails_checks(&self) -> bool {
+        self.health == ShardState::Down || self.responsiveness != Responsiveness::Prompt
+    }
+
     /// Returns whether the shard is drained, but takes the rooms of failed shards if no other shard can start meetings.
     #[must_use]
     pub fn is_last_resort(&self) -> bool {

@@ -103,8 +103,8 @@ pub struct Metrics {
     /// Number of requests that were redirected to HTTPS although an untrusted peer had marked them as HTTPS in
     /// `X-Forwarded-Proto`, which suggests a redirect loop. The address is that of the latest such peer.
     pub redirect_loops: Mutex<(u64, Option<IpAddr>)>,
-    /// The error of each discovery source whose latest lookup has failed.
-    pub discovery_problems: Mutex<BTreeMap<Arc<str>, String>>,
+    /// The error of each discovery source whose latest lookup has failed, with its cure.
+    pub discovery_problems: Mutex<BTreeMap<Arc<str>, (String, &'static str)>>,
     pub findings: IntGaugeVec,
     config_reloads: Counters<Success>,
     config_last_reload: IntGauge,

@@ -95,6 +95,8 @@ pub struct KubernetesSource {
     pub port: Option<ServicePort>,
     /// Label with the shard's name; without the label, the Service's name is used. Default `apps.jit.si/shard`.
     pub shard_label: String,
+    /// Label of the pods with their shard's name. If it is set, one Service can have the pods of several shards.
+    pub pod_label: Option<String>,
     /// Label with the shard's state; a Service without it is ready. Default `apps.jit.si/shard-state`.
     pub state_label: String,
     /// Label with the shard's release. Default `apps.jit.si/release`.

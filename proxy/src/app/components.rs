@@ -100,7 +100,7 @@ pub(super) fn watch_shards(
     updates.publish(&base.router.set_last_resort(config.rooms.fail_over_to_drained));
     let events = updates::applying_annotations(events, updates, base.clock);
     base.router.set_lookups(discovery::lookups(&config.shards));
-    let discovery = Discovery::spawn(&config.shards, inputs.clone(), events);
+    let discovery = Discovery::spawn(&config.shards, updates.watch(), inputs.clone(), events);
     let health_events = updates::probe_events(&base.router, &base.metrics);
 
     let connector = Connector::default();

@@ -48,7 +48,8 @@ metadata:
   labels: {{- include "roompin.labels" $labels | nindent 4 }}
 rules:
   - apiGroups: [""]
-    resources: [services]
+    {{- /* Pods can have secrets in their variables, so they are readable only if discovery needs their labels. */}}
+    resources: [services{{ if contains "\"pod_label\"" (toJson .Values.proxy.config) }}, pods{{ end }}]
     verbs: [get, list, watch]
   - apiGroups: [discovery.k8s.io]
     resources: [endpointslices]

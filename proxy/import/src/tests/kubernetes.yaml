@@ -86,7 +86,7 @@ haproxy:
 # 36: carried over: peer "${OTHER_HOSTNAME}" "${OTHER_IP}:1024"
 #      haproxy.peers, and cluster.peers: replicas share pins over their own protocol
 # 39: not needed: balance roundrobin
-#      new rooms are placed on ready shards by a hash of their name, up to 1.25 times the mean load
+#      new rooms are placed on ready shards by a hash of their name, up to 1.1 times the mean load
 # 40: not needed: option forwardfor
 #      X-Forwarded-For is always set; incoming values are kept only from front.trusted_proxies
 # 41: not needed: http-reuse safe
@@ -100,4 +100,4 @@ haproxy:
 # 45: carried over: stick on hdr(Room) if room_found
 #      rooms.parameter: every request with this parameter pins its room
 # 46: carried over: server-template shard 0-5 _http._tcp.web.jitsi.svc.cluster.local:80 check resolvers kube-dns init-addr none
-#      shards.dns[].srv; each shard is named after its SRV target, and there may be any number
+#      shards.dns[].srv, if the pods belong to StatefulSets; the SRV target of a Deployment's pod is only its address, so use shards.kubernetes with pod_label for those

@@ -249,8 +249,14 @@ impl Shards {
                 if state.is_some() || weight.is_some() {
                     tokens.decide("weight, backup and disabled are not translated for the shards of an SRV name");
                 }
+                let is_kubernetes = host.split('.').any(|label| label == "svc");
                 draft.srv.push(Srv { service: host, release: release.clone(), agent_port });
-                "shards.dns[].srv; each shard is named after its SRV target, and there may be any number"
+                if is_kubernetes {
+                    "shards.dns[].srv, if the pods belong to StatefulSets; the SRV target of a Deployment's pod is only \
+                     its address, so use shards.kubernetes with pod_label for those"
+                } else {
+                    "shards.dns[].srv; each shard is named after its SRV target, and there may be any number"
+                }
             }
             (ShardAddress::Host { host, port }, Some(slots)) => {
                 self.lookups += 1;

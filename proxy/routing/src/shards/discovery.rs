@@ -30,6 +30,7 @@ pub(crate) use router_core::registry::FIXED_SOURCE;
 use router_core::{
     registry::ShardInput,
     shard::{ShardName, ShardSpec},
+    shard_set::ShardSet,
     time::Timestamp,
 };
 use tokio::{
@@ -59,6 +60,13 @@ pub enum DiscoveryEvent {
         /// The error. [`DiscoveryError::kind`] provides a metric label for it.
         error: DiscoveryError,
     },
+    /// The latest response of a Kubernetes source still has a problem that [`DiscoveryEvent::Failed`] has reported.
+    Unresolved {
+        /// Name of the source.
+        source: Arc<str>,
+        /// The problem.
+        error: DiscoveryError,
+    },
     /// The source watches the shards of a Jitsi resource, and its controller offers none.
     NoneOffered,
     /// The source has read the controller's annotations. This precedes the list of shards to which they apply.
@@ -83,12 +91,18 @@ pub struct Discovery;
 
 impl Discovery {
     /// Starts one task per source in `config`. Shard lists are sent to `inputs`, and results for metrics to `events`.
+    /// A name is looked up early while one of its `shards` fails.
     ///
     /// Must be called within a tokio runtime. The tasks stop when the handle is dropped.
     #[must_use = "dropping the handle stops discovery"]
-    pub fn spawn(config: &Shards, inputs: mpsc::Sender<ShardInput>, events: DiscoveryEvents) -> DiscoveryHandle {
+    pub fn spawn(
+        config: &Shards,
+        shards: watch::Receiver<Arc<ShardSet>>,
+        inputs: mpsc::Sender<ShardInput>,
+        events: DiscoveryEvents,
+    ) -> DiscoveryHandle {
         let unsettled = watch::Sender::new(0);
-        let mut handle = DiscoveryHandle { inputs, events, running: BTreeMap::new(), unsettled };
+        let mut handle = DiscoveryHandle { shards, inputs, events, running: BTreeMap::new(), unsettled };
         for (name, source) in sources(config) {
             handle.start(name, source, dns::KnownAddresses::default());
         }
@@ -98,6 +112,7 @@ impl Discovery {
 
 /// Handle to the running sources. Dropping it aborts them and leaves their shards in the registry.
 pub struct DiscoveryHandle {
+    shards: watch::Receiver<Arc<ShardSet>>,
     inputs: mpsc::Sender<ShardInput>,
     events: DiscoveryEvents,
     running: BTreeMap<Arc<str>, RunningSource>,
@@ -195,7 +210,8 @@ impl DiscoveryHandle {
 
         let configured = source.clone();
         let addresses = known.clone();
-        let start = move || configured.clone().run(reporter.clone(), addresses.clone());
+        let shards = self.shards.clone();
+        let start = move || configured.clone().run(reporter.clone(), addresses.clone(), shards.clone());
         let task = tokio::spawn(TASKS.restarting(&format!("discovery {name}"), start));
         self.running.insert(name, RunningSource { source, task, first, known });
     }
@@ -294,11 +310,11 @@ enum Source {
 }
 
 impl Source {
-    async fn run(self, reporter: Reporter, known: dns::KnownAddresses) {
+    async fn run(self, reporter: Reporter, known: dns::KnownAddresses, shards: watch::Receiver<Arc<ShardSet>>) {
         match self {
             Self::Fixed(shards) => fixed::run(shards, reporter).await,
-            Self::StaticHosts(shard) => dns::run(shard.source.clone(), Some((shard, known)), reporter).await,
-            Self::Dns(dns) => dns::run(dns, None, reporter).await,
+            Self::StaticHosts(shard) => dns::run(shard.source.clone(), Some((shard, known)), reporter, shards).await,
+            Self::Dns(dns) => dns::run(dns, None, reporter, shards).await,
             Self::Kubernetes(kube) => kube::run(kube, reporter).await,
         }
     }

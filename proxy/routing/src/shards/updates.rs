@@ -301,7 +301,10 @@ pub fn discovery_events(metrics: &Arc<Metrics>, readiness: &Readiness, clock: Cl
         DiscoveryEvent::Failed { source, error } => {
             metrics.discovery_failed(&source, error.kind());
             metrics.init_discovery_timestamp(&source, clock.now());
-            metrics.discovery_problems.lock().insert(source, error.to_string());
+            metrics.discovery_problems.lock().insert(source, (error.to_string(), error.cure()));
+        }
+        DiscoveryEvent::Unresolved { source, error } => {
+            metrics.discovery_problems.lock().insert(source, (error.to_string(), error.cure()));
         }
         DiscoveryEvent::NoneOffered => readiness.set_needs_shard(false),
         DiscoveryEvent::Annotated(_) => {}
@@ -324,7 +327,7 @@ pub fn awaiting_discovery(events: DiscoveryEvents, updates: &ShardUpdates) -> Di
                     failing.lock().insert(Arc::clone(source));
                 }
             }
-            DiscoveryEvent::NoneOffered | DiscoveryEvent::Annotated(_) => {}
+            DiscoveryEvent::Unresolved { .. } | DiscoveryEvent::NoneOffered | DiscoveryEvent::Annotated(_) => {}
         }
         events(event);
     })

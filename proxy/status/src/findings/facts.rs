@@ -127,7 +127,7 @@ pub(crate) struct ProcessFacts {
     pub(crate) certificates: Vec<CertificateRow>,
     pub(crate) relays: Vec<RelayStatus>,
     /// The latest error of each failing discovery source.
-    pub(crate) discovery: BTreeMap<Arc<str>, String>,
+    pub(crate) discovery: BTreeMap<Arc<str>, (String, &'static str)>,
     pub(crate) name_conflicts: Vec<NameConflict>,
     pub(crate) refusals: Vec<(FrontRefusal, u64)>,
     pub(crate) redirect_loops: u64,

@@ -73,11 +73,12 @@ pub(super) fn check(facts: &Facts<'_>, found: &mut Vec<Finding>) {
         found.push(Warning.finding("module", cause, "Raise shard_module.memory."));
     }
 
-    for (source, error) in process.discovery.iter().filter(|(source, _)| facts.settings.sources.contains(source)) {
-        let cure = "Check the name under shards, and the DNS or Kubernetes API server.";
+    for (source, (error, cure)) in
+        process.discovery.iter().filter(|(source, _)| facts.settings.sources.contains(source))
+    {
         found.push(
             Warning
-                .finding("discovery", format!("discovery fails: {error}"), cure)
+                .finding("discovery", format!("discovery fails: {error}"), *cure)
                 .about(source)
                 .after(DISCOVERY_DELAY),
         );
@@ -121,7 +122,11 @@ fn check_site(facts: &Facts<'_>, found: &mut Vec<Finding>) {
     }
 
     if !facts.shards.iter().any(|it| it.shard.takes_rooms()) {
-        let cure = "Add or repair a shard, or return one to service, as the finding about that shard describes.";
+        let cure = if facts.shards.is_empty() {
+            "Start a shard, or correct the source under shards, which lists none."
+        } else {
+            "Add or repair a shard, or return one to service, as the finding about that shard describes."
+        };
         let is_transient = facts.process.not_ready.is_some() && !facts.process.has_started_without_shard;
         let delay = if is_transient { READINESS_DELAY } else { Duration::ZERO };
         found.push(Critical.finding("no_shard", "no shard accepts new rooms", cure).after(delay));

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use proxy_base::metrics::CheckFailure;
+use proxy_config::SourceKind;
 use proxy_meetings::{meeting_check::LOOP_CURE, shard_module::Status};
 use router_core::shard::ShardState;
 
@@ -45,6 +46,7 @@ fn keeps_people_out(facts: &ShardFacts<'_>) -> bool {
 fn check_one(settings: &Settings, facts: &ShardFacts<'_>, now_ms: i64) -> impl Iterator<Item = Finding> {
     let shard = facts.shard;
     let mut found = Vec::from_iter(check_state(settings, facts));
+    found.extend(check_name(facts));
 
     // Skip the other checks for an unreachable shard, because they would all fail for the same reason.
     if shard.health != ShardState::Down && !shard.addresses.is_empty() {
@@ -211,6 +213,19 @@ fn check_module(status: Status) -> Option<Finding> {
 
     let finding = Warning.finding("module", format!("the shard module {status}, so {}", status.consequence()), cure);
     Some(if status.is_unusable() { finding } else { finding.after(SETTLING_DELAY) })
+}
+
+/// Kubernetes names the SRV target of a Deployment's pod after the pod's address, such as `10-244-1-5`.
+fn check_name(facts: &ShardFacts<'_>) -> Option<Finding> {
+    let shard = facts.shard;
+    let label = shard.name.as_str().split('.').next()?;
+    let is_address = shard.addresses.iter().any(|address| address.ip().to_string().replace(['.', ':'], "-") == label);
+
+    (is_address && SourceKind::of(&shard.source) == Some(SourceKind::Dns)).then(|| {
+        let cause = "its name is only its address, so its rooms move when its web server gets a new one";
+        let cure = "Use shards.kubernetes with pod_label, or give each shard a Service or an SRV target of its own.";
+        Warning.finding("discovery", cause, cure)
+    })
 }
 
 fn check_module_version(facts: &ShardFacts<'_>) -> Option<Finding> {

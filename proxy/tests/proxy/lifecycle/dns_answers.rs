@@ -127,7 +127,12 @@ async fn static_shard_follows_its_host_names_and_keeps_its_settings() {
         source.min_refresh = std::time::Duration::from_millis(20);
     }
     let (sender, mut inputs) = tokio::sync::mpsc::channel(1);
-    let _discovery = Discovery::spawn(&shards, sender, std::sync::Arc::new(|_| ()));
+    let _discovery = Discovery::spawn(
+        &shards,
+        tokio::sync::watch::channel(Default::default()).1,
+        sender,
+        std::sync::Arc::new(|_| ()),
+    );
     let mut until_addresses = async |expected: &str| {
         let wait = async {
             while let Some(ShardInput::Discovered { shards, .. }) = inputs.recv().await {
@@ -159,7 +164,12 @@ async fn static_shard_is_reloaded_while_dns_fails() {
     let mut shards = Config::parse(text, "roompin.yaml".as_ref()).unwrap().config.shards;
     shards.dns[0].servers = vec![server.address()];
     let (sender, mut inputs) = tokio::sync::mpsc::channel(8);
-    let mut discovery = Discovery::spawn(&shards, sender, std::sync::Arc::new(|_| ()));
+    let mut discovery = Discovery::spawn(
+        &shards,
+        tokio::sync::watch::channel(Default::default()).1,
+        sender,
+        std::sync::Arc::new(|_| ()),
+    );
     discovery.settled().await;
     while inputs.try_recv().is_ok() {}
 
@@ -179,7 +189,7 @@ async fn static_shard_is_reloaded_while_dns_fails() {
 
 #[tokio::test]
 #[ignore = "needs user namespaces: make test-all"]
-async fn static_shard_is_listed_without_any_dns_server() {
+async fn hosts_file_lists_shards_without_any_dns_server() {
     let directory = tempfile::tempdir().unwrap();
     let wrapper = format!(
         "#!/bin/sh
@@ -193,9 +203,27 @@ async fn static_shard_is_listed_without_any_dns_server() {
     std::fs::write(&source, wrapper).unwrap();
     // A file that this process has written may still be open in a concurrent fork, and then cannot be executed.
     assert!(std::process::Command::new("install").args([&source, &program]).status().unwrap().success());
-    let body = "shards: {static: [{name: a, addresses: [web1:81, other.test:82, 127.0.0.9:89]}]}\nprobes: {tcp: off}\n";
+    let body = "shards: {static: [{name: a, addresses: [web1:81, other.test:82, 127.0.0.9:89]}], \
+                dns: [{host: web1, port: 83, shard: b}]}\nprobes: {tcp: off}\n";
     let mut proxy = TestProxy::launch_binary(&program, body);
     proxy.ready().await;
     assert_eq!(proxy.shard("a").await["addresses"], json!(["127.0.0.7:81", "127.0.0.9:89"]));
+    assert_eq!(proxy.shard("b").await["addresses"], json!(["127.0.0.7:83"]));
     proxy.metric_reaches(r#"roompin_discovery_errors_total{kind="setup""#, 1.0).await;
+}
+
+#[tokio::test]
+async fn shard_that_is_named_after_its_address_is_reported() {
+    let server = two_shards().await;
+    server.host("127-0-0-4.web.test", 1, &["127.0.0.4"]);
+    server.service(SERVICE, 1, &[(0, 50, 80, "web-0.web.test"), (0, 50, 80, "127-0-0-4.web.test")]);
+    let proxy = start_proxy(&[&server], &format!("srv: {SERVICE}")).await;
+
+    let status = proxy.json("/v1/status").await;
+    let findings = status["findings"].as_array().unwrap().iter().filter(|finding| finding["kind"] == "discovery");
+    assert_eq!(
+        findings.map(|finding| finding["subjects"][0].as_str()).collect::<Vec<_>>(),
+        [Some("127-0-0-4")],
+        "{status}"
+    );
 }

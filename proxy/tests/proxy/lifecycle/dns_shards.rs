@@ -208,3 +208,24 @@ async fn replica_that_restarts_while_its_discovery_fails_is_not_ready() {
     announce(&dns, &[&cluster.shards[0], &cluster.shards[1]]);
     cluster.ready().await;
 }
+
+#[tokio::test]
+async fn failing_shard_is_looked_up_again_before_its_rooms_move() {
+    let (a, b) = (stub("a").await, stub("b").await);
+    let dns = DnsServer::start().await;
+    let source = format!("{{srv: {SERVICE}, servers: ['{}'], min_refresh: 100ms}}", dns.address());
+    for shard in ["a", "b"] {
+        dns.host(&format!("{shard}.web.test"), 3_600, &["127.0.0.1"]);
+    }
+    dns.service(SERVICE, 3_600, &[(0, 0, a.addr.port(), "a.web.test"), (0, 0, b.addr.port(), "b.web.test")]);
+    let proxy = TestProxy::start(&format!("shards: {{dns: [{source}]}}\n")).await;
+    proxy.put("call", "b").await;
+
+    b.stop().await;
+    proxy.until_shard("b", "fails", |shard| shard["health"] == "down").await;
+    let b = StubShard::start("b", "127.0.0.2:0".parse().unwrap()).await.unwrap();
+    announce(&dns, &[&a, &b]);
+
+    assert_eq!(proxy.visit_all(&["call".to_owned()]).await["call"], "b");
+    assert_eq!(proxy.metric("roompin_pins_moved_total").await, 0.0);
+}

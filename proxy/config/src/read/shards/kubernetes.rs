@@ -25,6 +25,7 @@ pub(super) fn source(
     let port_wanted = s.optional("port", service_port);
 
     let shard_label = s.read("shard_label", defaults::SHARD_LABEL.to_owned(), label_key);
+    let pod_label = s.optional("pod_label", label_key);
     let state_label = s.read("state_label", defaults::STATE_LABEL.to_owned(), label_key);
     let release_label = s.read("release_label", defaults::RELEASE_LABEL.to_owned(), label_key);
     let region_label = s.read("region_label", defaults::REGION_LABEL.to_owned(), label_key);
@@ -49,6 +50,7 @@ pub(super) fn source(
         selector,
         port,
         shard_label,
+        pod_label,
         state_label,
         release_label,
         region_label,

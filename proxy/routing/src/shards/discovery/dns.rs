@@ -6,8 +6,10 @@
 //! - A shard only counts as missing when a second response confirms it ([`listing`]). The registry's hold-down starts
 //!   then.
 //! - A target whose address lookup fails keeps its previous addresses.
+//! - While a shard fails its checks, the lookup is repeated despite the TTL, because the shard may have a new address.
 
 mod answer;
+mod early;
 mod families;
 mod hosts;
 mod listing;
@@ -19,18 +21,23 @@ mod targets;
 use std::{
     collections::{BTreeMap, BTreeSet},
     net::IpAddr,
+    sync::Arc,
     time::Duration,
 };
 
 use futures_util::{StreamExt, stream};
 use proxy_config::{DnsRecord, DnsSource};
-use router_core::shard::{ShardName, ShardSpec};
-use tokio::time::Instant;
+use router_core::{
+    shard::{ShardName, ShardSpec},
+    shard_set::ShardSet,
+};
+use tokio::{sync::watch, time::Instant};
 
 pub(super) use self::static_hosts::{KnownAddresses, StaticHosts};
 use self::{
     answer::Defaults,
-    families::{merge_families, resolve_both_families},
+    early::EarlyLookups,
+    families::{merge_families, resolve_both_families, resolve_host},
     listing::Listing,
     lookup::{LookupError, Servers},
 };
@@ -47,7 +54,12 @@ const ROUND_TIMEOUT: Duration = Duration::from_secs(25);
 const CONCURRENT_TARGETS: usize = 8;
 
 /// Polls the name of `source`, or all names of `static_hosts`, until the task is aborted or the receiver is dropped.
-pub(super) async fn run(source: DnsSource, static_hosts: Option<(StaticHosts, KnownAddresses)>, reporter: Reporter) {
+pub(super) async fn run(
+    source: DnsSource,
+    static_hosts: Option<(StaticHosts, KnownAddresses)>,
+    reporter: Reporter,
+    mut shards: watch::Receiver<Arc<ShardSet>>,
+) {
     let mut watcher = Watcher::new(source);
     // After a reload, publish a static shard with its last known addresses, so that its new settings apply even if
     // DNS is failing.
@@ -58,6 +70,7 @@ pub(super) async fn run(source: DnsSource, static_hosts: Option<(StaticHosts, Kn
     }
 
     let mut failures = 0_u32;
+    let mut early_lookups = EarlyLookups::default();
     loop {
         let round = tokio::time::timeout(ROUND_TIMEOUT, watcher.round(static_hosts.as_ref())).await;
         let wait = match round.unwrap_or_else(|_| Err(DiscoveryError::Timeout { query: watcher.query() })) {
@@ -85,7 +98,10 @@ pub(super) async fn run(source: DnsSource, static_hosts: Option<(StaticHosts, Kn
         };
 
         reporter.settled();
-        tokio::time::sleep(schedule::with_jitter(&watcher.source, wait, rand::random())).await;
+        tokio::select! {
+            () = tokio::time::sleep(schedule::with_jitter(&watcher.source, wait, rand::random())) => {}
+            () = early_lookups.due(&mut shards, &reporter.source, watcher.source.min_refresh) => {}
+        }
     }
 }
 
@@ -202,8 +218,7 @@ impl Watcher {
             return Ok(Round { found: 1, shards, ttl: Some(Duration::MAX), negative: false, problems: Vec::new() });
         }
 
-        let (v4, v6) = resolve_both_families(servers, host).await;
-        let (v4, v6) = match (v4, v6) {
+        let (v4, v6) = match resolve_host(&self.source, servers, host).await {
             (Err(LookupError::Negative(error, ttl)), Err(LookupError::Negative(..))) => {
                 return Err(LookupError::Negative(error, ttl));
             }

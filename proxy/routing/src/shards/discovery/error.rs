@@ -70,6 +70,22 @@ pub enum DiscoveryError {
         /// The validation error.
         why: String,
     },
+    /// A selector matches nothing.
+    #[error("the selector {selector} matches no Service in the namespace {namespace}")]
+    NoService {
+        /// The configured selector.
+        selector: String,
+        /// The namespace that was searched.
+        namespace: String,
+    },
+    /// A ready pod lacks the label that names its shard. The pod is skipped.
+    #[error("pod {pod} has no label {label}")]
+    NoLabel {
+        /// The pod.
+        pod: String,
+        /// The configured `pod_label`.
+        label: String,
+    },
     /// The API server rejected a request.
     #[error("Kubernetes API request for {resource} failed: {code}")]
     Api {
@@ -89,6 +105,21 @@ pub enum DiscoveryError {
 }
 
 impl DiscoveryError {
+    /// Returns what the operator should do.
+    pub(crate) fn cure(&self) -> &'static str {
+        match self {
+            Self::NoService { .. } => {
+                "Correct selector or namespace. 'kubectl get services --show-labels' lists the labels."
+            }
+            Self::NoLabel { .. } => "Correct pod_label, or give the pod that label with its shard's name.",
+            Self::Name { .. } => "Rename the SRV target, or correct the label that names the shard.",
+            Self::NoAddress { .. } => "Start its web server, or correct its address record or the source's port.",
+            Self::State { .. } => "Correct the Service's label.",
+            Self::TooMany { .. } => "Divide the shards between several sources, or list fewer addresses.",
+            _ => "Check the name under shards, and the DNS or Kubernetes API server.",
+        }
+    }
+
     /// Returns the value for the `kind` label of `roompin_discovery_errors_total`, from a fixed set.
     #[must_use]
     pub fn kind(&self) -> &'static str {
@@ -96,10 +127,10 @@ impl DiscoveryError {
             Self::Timeout { .. } => "timeout",
             Self::Response { .. } => "response",
             Self::NoSuchName { .. } => "nxdomain",
-            Self::NoRecords { .. } => "empty",
+            Self::NoRecords { .. } | Self::NoService { .. } => "empty",
             Self::Transport { .. } => "transport",
             Self::Setup { .. } => "setup",
-            Self::Name { .. } => "name",
+            Self::Name { .. } | Self::NoLabel { .. } => "name",
             Self::NoAddress { .. } => "address",
             Self::State { .. } => "state",
             Self::Api { .. } => "response",

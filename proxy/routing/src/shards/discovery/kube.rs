@@ -1,11 +1,12 @@
 //! Kubernetes discovery: watches Services by label, and the EndpointSlices with their addresses.
 //!
-//! - Each Service is a shard, whose name and state come from its labels. [`view`] converts the objects to shards.
+//! - Each Service is a shard, whose name and state come from its labels. With `pod_label`, the
+//!   labels of its pods divide it into several shards. [`view`] converts the objects to shards.
 //! - The watches resume after a disconnect and relist after a 410. While the API server is unreachable, they retry with
 //!   a backoff of at most ten seconds, so that changes are detected soon after it recovers.
 //! - During an outage the shards stay unchanged and `roompin_discovery_answered_timestamp_seconds` stops advancing. A
 //!   small list request every few seconds checks whether the API server responds.
-//! - Discovery only reads Services and EndpointSlices in one namespace, so it needs a Role and no ClusterRole.
+//! - Discovery only reads one namespace, so it needs a Role and no ClusterRole.
 
 mod view;
 
@@ -16,7 +17,10 @@ use std::{
 };
 
 use futures_util::{StreamExt, stream};
-use k8s_openapi::api::{core::v1::Service, discovery::v1::EndpointSlice};
+use k8s_openapi::api::{
+    core::v1::{Pod, Service},
+    discovery::v1::EndpointSlice,
+};
 use kube::{Api, Client, runtime::reflector};
 use proxy_config::KubernetesSource;
 use router_core::shard::{ShardName, ShardSpec};
@@ -61,6 +65,8 @@ pub(super) async fn run(source: KubernetesSource, reporter: Reporter) {
 struct Watcher {
     services: Api<Service>,
     slices: Api<EndpointSlice>,
+    pods: Api<Pod>,
+    namespace: String,
     source: KubernetesSource,
     reporter: Reporter,
     log: ProblemLog,
@@ -88,7 +94,9 @@ impl Watcher {
         let namespace = source.namespace.clone().unwrap_or_else(|| client.default_namespace().to_owned());
         Self {
             services: Api::namespaced(client.clone(), &namespace),
-            slices: Api::namespaced(client, &namespace),
+            slices: Api::namespaced(client.clone(), &namespace),
+            pods: Api::namespaced(client, &namespace),
+            namespace,
             source,
             reporter,
             log,
@@ -110,7 +118,10 @@ impl Watcher {
         let service_events = observe("services", self.services.clone(), &self.source.selector, writer);
         let (slices, writer) = reflector::store();
         let slice_events = observe("endpointslices", self.slices.clone(), SERVICE_LABEL, writer);
-        let mut events = stream::select(service_events, slice_events);
+        let (pods, writer) = reflector::store();
+        let pod_events = self.source.pod_label.as_ref().map(|label| observe("pods", self.pods.clone(), label, writer));
+        let mut events =
+            stream::select(stream::select(service_events, slice_events), stream::iter(pod_events).flatten());
 
         let mut api_check = tokio::time::interval(API_CHECK_INTERVAL);
         api_check.set_missed_tick_behavior(MissedTickBehavior::Delay);
@@ -135,10 +146,11 @@ impl Watcher {
                 },
                 () = sleep_until_deadline(publish_at) => {
                     publish_at = None;
-                    // Wait for both initial lists, because Services without their EndpointSlices would appear to have
+                    // Wait for all initial lists, because Services without their EndpointSlices would appear to have
                     // no addresses.
-                    let has_both_lists = is_synced(&services) && is_synced(&slices);
-                    if has_both_lists && !self.publish(&services.state(), &slices.state()).await {
+                    let has_pods = self.source.pod_label.is_none() || is_synced(&pods);
+                    let has_all_lists = is_synced(&services) && is_synced(&slices) && has_pods;
+                    if has_all_lists && !self.publish(&services.state(), &slices.state(), &pods.state()).await {
                         return WatchEnd::ReceiverDropped;
                     }
                 }
@@ -156,7 +168,7 @@ impl Watcher {
                 // Report nothing until the first list is published, because a count of zero would wrongly indicate that
                 // there are no shards.
                 if !self.first {
-                    self.reporter.answered(self.published.len());
+                    self.answered();
                 }
             }
             Err(error) => self.failed("contact", error),
@@ -171,8 +183,8 @@ impl Watcher {
     }
 
     /// Publishes the current shards if they have changed. Returns `false` if the receiver has been dropped.
-    async fn publish(&mut self, services: &[Arc<Service>], slices: &[Arc<EndpointSlice>]) -> bool {
-        let View { shards, problems } = view::shards(services, slices, &self.source, &self.published);
+    async fn publish(&mut self, services: &[Arc<Service>], slices: &[Arc<EndpointSlice>], pods: &[Arc<Pod>]) -> bool {
+        let View { shards, mut problems } = view::shards(services, slices, pods, &self.source, &self.published);
         let annotations = view::annotations(services, &self.source, &self.reporter.source);
         (self.reporter.events)(DiscoveryEvent::Annotated(annotations));
 
@@ -180,6 +192,9 @@ impl Watcher {
         let has_controller = self.source.selector.split(',').any(|term| term.trim().starts_with(JITSI_TERM));
         if has_controller && shards.is_empty() && problems.is_empty() {
             (self.reporter.events)(DiscoveryEvent::NoneOffered);
+        } else if services.is_empty() {
+            let selector = self.source.selector.clone();
+            problems.push(DiscoveryError::NoService { selector, namespace: self.namespace.clone() });
         }
 
         let known: HashSet<_> = self.service_problems.iter().map(ToString::to_string).collect();
@@ -199,9 +214,18 @@ impl Watcher {
             }
         }
 
-        self.reporter.answered(self.published.len());
+        self.answered();
         self.reporter.settled();
         true
+    }
+
+    fn answered(&self) {
+        self.reporter.answered(self.published.len());
+
+        // The API server may respond while it refuses a watch, for example because the Role lacks a resource.
+        if let Some(error) = self.failing.values().chain(&self.service_problems).next().cloned() {
+            (self.reporter.events)(DiscoveryEvent::Unresolved { source: self.reporter.source.clone(), error });
+        }
     }
 
     fn report(&mut self) {

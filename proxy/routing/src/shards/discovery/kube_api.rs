@@ -1,6 +1,6 @@
 //! Kubernetes watch helpers shared by shard and bridge discovery.
 
-use std::{fmt::Debug, path::Path, time::Duration};
+use std::{fmt::Debug, future::ready, path::Path, time::Duration};
 
 use common::backoff::Backoff;
 use futures_util::{FutureExt, Stream, StreamExt};
@@ -85,7 +85,10 @@ where
     K: kube::Resource<DynamicType = ()> + Clone + Debug + DeserializeOwned + Send + Sync + 'static,
 {
     let config = watcher::Config::default().timeout(WATCH_TIMEOUT_SECS).labels(selector);
-    let events = watcher(api, config).backoff(WatchBackoff(RETRY_DELAY)).reflect(writer);
+
+    // Each attempt to list begins with these events, which would reset the backoff although the list may still fail.
+    let is_result = |event: &_| ready(!matches!(event, Ok(watcher::Event::Init | watcher::Event::InitApply(_))));
+    let events = watcher(api, config).reflect(writer).filter(is_result).backoff(WatchBackoff(RETRY_DELAY));
     Box::pin(events.map(move |event| match event {
         Ok(_) => WatchUpdate::Changed(name),
         Err(error) => WatchUpdate::Failed(name, error),
@@ -152,6 +155,9 @@ fn with_causes(error: &kube::Error) -> String {
 
 #[cfg(test)]
 mod tests {
+    use k8s_openapi::api::core::v1::Service;
+    use tokio::time::Instant;
+
     use super::*;
 
     #[tokio::test]
@@ -163,5 +169,17 @@ mod tests {
         let pods = Api::<k8s_openapi::api::core::v1::Pod>::all(Client::try_from(Config::new(url)).unwrap());
         let error = check_api(&pods, "pods", "").await.unwrap_err().to_string();
         assert!(error.contains("Connection refused"), "{error}");
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn backoff_grows_while_the_first_list_fails() {
+        let refuse =
+            tower::service_fn(async |_| http::Response::builder().status(403).body(kube::client::Body::empty()));
+        let api: Api<Service> = Api::namespaced(Client::new(refuse, "jitsi"), "jitsi");
+        let updates = observe("services", api, "", reflector::store().1);
+
+        let started = Instant::now();
+        updates.filter(|update| ready(matches!(update, WatchUpdate::Failed(..)))).take(10).count().await;
+        assert!(started.elapsed() > Duration::from_secs(30), "{:?}", started.elapsed());
     }
 }

@@ -37,7 +37,12 @@ async fn static_list_is_sent_once_without_hold_down_and_replaced_on_reload() {
     let reports = Arc::new(Mutex::new(Vec::new()));
     let sink = reports.clone();
     let mut config = Shards { fixed: vec![shard("a"), shard("b")], dns: Vec::new(), ..Shards::default() };
-    let mut handle = Discovery::spawn(&config, sender, Arc::new(move |event| sink.lock().unwrap().push(event)));
+    let mut handle = Discovery::spawn(
+        &config,
+        watch::channel(Arc::default()).1,
+        sender,
+        Arc::new(move |event| sink.lock().unwrap().push(event)),
+    );
     handle.settled().await;
     assert_eq!(listed(inputs.try_recv().unwrap()), ("static".into(), vec!["a".into(), "b".into()], Duration::ZERO));
     assert_eq!(*reports.lock().unwrap(), [DiscoveryEvent::Answered { source: "static".into(), shards: 2 }]);
@@ -63,7 +68,7 @@ async fn new_source_takes_over_shards_of_removed_source() {
     // The host is an IP address, so no DNS query is sent.
     let host = DnsRecord::Host { shard: name("a"), host: "127.0.0.1".into(), port: 80 };
     let config = Shards { fixed: vec![shard("a")], dns: Vec::new(), ..Shards::default() };
-    let mut handle = Discovery::spawn(&config, sender, Arc::new(|_| ()));
+    let mut handle = Discovery::spawn(&config, watch::channel(Arc::default()).1, sender, Arc::new(|_| ()));
     handle.settled().await;
     handle.replace(&Shards { fixed: Vec::new(), dns: vec![dns(host)], ..Shards::default() }).await;
     handle.settled().await;
@@ -85,7 +90,7 @@ async fn new_source_takes_over_shards_of_removed_source() {
 async fn shards_of_removed_source_are_kept_until_new_source_responds() {
     let (sender, mut inputs) = mpsc::channel(8);
     let config = Shards { fixed: vec![shard("a")], ..Shards::default() };
-    let mut handle = Discovery::spawn(&config, sender, Arc::new(|_| ()));
+    let mut handle = Discovery::spawn(&config, watch::channel(Arc::default()).1, sender, Arc::new(|_| ()));
     handle.settled().await;
     inputs.try_recv().unwrap();
     let silent = dns(DnsRecord::Srv { service: "_http._tcp.web.test".into() });
@@ -111,7 +116,7 @@ fn each_error_has_a_kind_label() {
 async fn static_shard_is_kept_when_its_address_becomes_a_host_name() {
     let (sender, mut inputs) = mpsc::channel(8);
     let mut config = Shards { fixed: vec![shard("a"), shard("b"), shard("c")], ..Shards::default() };
-    let mut handle = Discovery::spawn(&config, sender, Arc::new(|_| ()));
+    let mut handle = Discovery::spawn(&config, watch::channel(Arc::default()).1, sender, Arc::new(|_| ()));
     handle.settled().await;
     let silent_server = std::net::UdpSocket::bind("127.0.0.1:0").unwrap();
     let host = dns(DnsRecord::Host { shard: name("b"), host: "web.test".into(), port: 80 });

@@ -3,6 +3,7 @@
 //! - Every SRV target is one shard, named after the target without the queried domain: `web-0` for `web-0.web.ns.svc…`
 //!   under `_http._tcp.web.ns.svc…`. A target in another domain keeps its full name. Names are therefore unique and
 //!   independent of the other targets. A label that resembles an address (`10-0-0-1`) is an ordinary name.
+//! - A target with several ports is one shard for each port, named like `node_8001`, because those are different servers.
 //! - Targets with the lowest priority number are `ready`, and all others are `draining`: they keep their rooms but get
 //!   no new ones. Raising a shard's priority number in DNS therefore drains it.
 //! - A weight above 0 becomes the shard's weight, capped at 256; 0 selects the configured weight.
@@ -68,16 +69,19 @@ pub(super) fn srv_shards(
     defaults: &Defaults,
     problems: &mut Vec<DiscoveryError>,
 ) -> Vec<ShardSpec> {
-    let mut by_target: BTreeMap<&str, Vec<&Srv>> = BTreeMap::new();
+    let mut by_target: BTreeMap<&str, BTreeMap<u16, Vec<&Srv>>> = BTreeMap::new();
     for record in records {
-        by_target.entry(&record.target).or_default().push(record);
+        by_target.entry(&record.target).or_default().entry(record.port).or_default().push(record);
     }
 
     let domain = domain(service);
     let preferred = records.iter().map(|record| record.priority).min();
     let mut shards = Vec::with_capacity(by_target.len());
-    for (target, records) in by_target {
-        let name = match ShardName::new(relative_name(domain, target)) {
+    let servers =
+        by_target.iter().flat_map(|(target, ports)| ports.iter().map(move |port| (*target, ports.len(), port)));
+    for (target, port_count, (port, records)) in servers {
+        let name = relative_name(domain, target);
+        let name = match ShardName::new(&if port_count == 1 { name.to_owned() } else { format!("{name}_{port}") }) {
             Ok(name) => name,
             Err(why) => {
                 problems.push(DiscoveryError::Name { target: target.to_owned(), why: why.to_string() });
@@ -87,10 +91,9 @@ pub(super) fn srv_shards(
 
         // For a target that is listed with several priorities, only the lowest number counts.
         let best = records.iter().map(|record| record.priority).min();
-        let best: Vec<_> = records.into_iter().filter(|record| Some(record.priority) == best).collect();
+        let best: Vec<_> = records.iter().filter(|record| Some(record.priority) == best).collect();
         let ips = addresses.get(target).map(Vec::as_slice).unwrap_or_default();
-        let sockets = best.iter().flat_map(|record| ips.iter().map(|&ip| SocketAddr::new(ip, record.port)));
-        let sockets = normalize_addresses(sockets.collect());
+        let sockets = normalize_addresses(ips.iter().map(|&ip| SocketAddr::new(ip, *port)).collect());
         if sockets.is_empty() {
             problems.push(DiscoveryError::NoAddress { target: target.to_owned() });
             continue;

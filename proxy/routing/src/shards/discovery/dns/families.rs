@@ -2,7 +2,15 @@
 
 use std::{net::IpAddr, time::Duration};
 
-use hickory_resolver::proto::rr::RecordType;
+use hickory_resolver::{
+    Hosts,
+    lookup::Lookup,
+    proto::{
+        op::Query,
+        rr::{Name, RecordType},
+    },
+};
+use proxy_config::DnsSource;
 
 use super::{
     super::DiscoveryError,
@@ -12,6 +20,29 @@ use super::{
 
 /// Result of the lookup for one address family.
 pub(super) type Family = Result<Found<IpAddr>, LookupError>;
+
+/// Resolves a configured host name. As in the system's resolver, `/etc/hosts` comes before the search list and works
+/// without a DNS server, unless the source names its own servers.
+pub(super) async fn resolve_host(source: &DnsSource, servers: &Servers, host: &str) -> (Family, Family) {
+    let hosts_file = source.servers.is_empty().then(Hosts::from_system).and_then(Result::ok);
+
+    match hosts_file.and_then(|hosts_file| lookup_in(&hosts_file, host)) {
+        Some(families) => families,
+        None => resolve_both_families(servers, host).await,
+    }
+}
+
+/// Returns the IPv4 and IPv6 addresses of `host` in a hosts file, or `None` if it has neither.
+fn lookup_in(hosts_file: &Hosts, host: &str) -> Option<(Family, Family)> {
+    let mut name = Name::from_str_relaxed(host).ok()?;
+    name.set_fqdn(true);
+    let [v4, v6] = [RecordType::A, RecordType::AAAA].map(|kind| {
+        let lookup = hosts_file.lookup_static_host(&Query::query(name.clone(), kind));
+        let records = lookup.iter().flat_map(Lookup::answers).filter_map(|record| record.data.ip_addr()).collect();
+        Found { records, ttl: Duration::MAX }
+    });
+    (!v4.records.is_empty() || !v6.records.is_empty()).then_some((Ok(v4), Ok(v6)))
+}
 
 /// Resolves A and AAAA concurrently for each name of the search list, until one name has addresses. Both results come
 /// from the same name, because another name could be a different host.

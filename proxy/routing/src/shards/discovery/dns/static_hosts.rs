@@ -4,18 +4,9 @@ use std::{
     collections::BTreeMap,
     net::{IpAddr, SocketAddr},
     sync::Arc,
-    time::Duration,
 };
 
 use futures_util::{StreamExt, stream};
-use hickory_resolver::{
-    Hosts,
-    lookup::Lookup,
-    proto::{
-        op::Query,
-        rr::{Name, RecordType},
-    },
-};
 use parking_lot::Mutex;
 use proxy_config::DnsSource;
 use router_core::shard::ShardSpec;
@@ -23,8 +14,8 @@ use router_core::shard::ShardSpec;
 use super::{
     CONCURRENT_TARGETS, DiscoveryError, Round,
     answer::normalize_addresses,
-    families::{Family, merge_families, resolve_both_families},
-    lookup::{Found, LookupError, Servers},
+    families::{merge_families, resolve_host},
+    lookup::{LookupError, Servers},
 };
 
 /// The last resolved addresses of a shard's host names. They outlive the source's task, which a reload restarts.
@@ -64,14 +55,8 @@ impl StaticHosts {
 
     /// Resolves all host names. A name whose lookup fails keeps its addresses in `known`.
     pub(super) async fn round(&self, servers: &Servers, known: &KnownAddresses) -> Result<Round, LookupError> {
-        // As in the system's resolver, `/etc/hosts` comes before the search list and works without a DNS server.
-        let hosts_file =
-            &self.source.servers.is_empty().then(Hosts::from_system).and_then(Result::ok).unwrap_or_default();
         let lookups = stream::iter(self.hosts.clone()).map(|(host, port)| async move {
-            let families = match lookup_in(hosts_file, &host) {
-                Some(families) => families,
-                None => resolve_both_families(servers, &host).await,
-            };
+            let families = resolve_host(&self.source, servers, &host).await;
             (host, port, families)
         });
         let responses: Vec<_> = lookups.buffered(CONCURRENT_TARGETS).collect().await;
@@ -104,31 +89,5 @@ impl StaticHosts {
         let shards = if negative { Vec::new() } else { vec![shard] };
         let problems = [failures, unknown].concat();
         Ok(Round { found: shards.len(), shards, ttl: ttls.into_iter().min(), negative, problems })
-    }
-}
-
-/// Returns the IPv4 and IPv6 addresses of `host` in a hosts file, or `None` if it has neither.
-fn lookup_in(hosts_file: &Hosts, host: &str) -> Option<(Family, Family)> {
-    let mut name = Name::from_str_relaxed(host).ok()?;
-    name.set_fqdn(true);
-    let [v4, v6] = [RecordType::A, RecordType::AAAA].map(|kind| {
-        let lookup = hosts_file.lookup_static_host(&Query::query(name.clone(), kind));
-        let records = lookup.iter().flat_map(Lookup::answers).filter_map(|record| record.data.ip_addr()).collect();
-        Found { records, ttl: Duration::MAX }
-    });
-    (!v4.records.is_empty() || !v6.records.is_empty()).then_some((Ok(v4), Ok(v6)))
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn hosts_file_provides_the_addresses_of_its_names() {
-        let mut hosts_file = Hosts::default();
-        hosts_file.read_hosts_conf("10.0.0.1 web1.example web1\n".as_bytes()).unwrap();
-        let (v4, v6) = lookup_in(&hosts_file, "web1").unwrap();
-        assert_eq!(merge_families(v4, v6, &[]).addresses, [IpAddr::from([10, 0, 0, 1])]);
-        assert!(lookup_in(&hosts_file, "web2").is_none());
     }
 }

@@ -22,6 +22,7 @@ pub(super) fn source() -> KubernetesSource {
         selector: defaults::KUBERNETES_SELECTOR.into(),
         port: None,
         shard_label: defaults::SHARD_LABEL.into(),
+        pod_label: None,
         state_label: defaults::STATE_LABEL.into(),
         release_label: defaults::RELEASE_LABEL.into(),
         region_label: defaults::REGION_LABEL.into(),
@@ -187,7 +188,7 @@ async fn label_endpoint_and_service_changes_are_published() {
     fixture.wait_for_list(&["x-0 ready 10.9.0.1:8000", "x-1 ready 10.9.1.2:8000"]).await;
     fixture.services().delete("x-1-web", &DeleteParams::default()).await.unwrap();
     fixture.wait_for_list(&["x-0 ready 10.9.0.1:8000"]).await;
-    assert_eq!(fixture.failures(), Vec::<&str>::new());
+    assert!(fixture.failures().iter().all(|kind| *kind == "empty"), "{:?}", fixture.failures());
 }
 
 #[tokio::test]
@@ -274,4 +275,18 @@ async fn missing_rbac_permission_is_reported() {
     tokio::time::sleep(Duration::from_secs(30)).await;
     assert_eq!((fixture.lists(), fixture.success_count()), (0, 0), "an incomplete view must not be published");
     assert!(fixture.failures().contains(&"response"), "{:?}", fixture.failures());
+}
+
+#[tokio::test]
+#[ignore = "needs a Kubernetes API server: make test-all"]
+async fn selector_that_matches_nothing_stays_reported_until_it_does() {
+    let fixture = Fixture::start().await;
+    let last_report = || fixture.reports.lock().unwrap().last().map(|report| format!("{report:?}")).unwrap_or_default();
+    let reports = async |start: &str| if last_report().starts_with(start) { Ok(()) } else { Err(last_report()) };
+
+    eventually("the selector is reported", WAIT_TIMEOUT, async || reports("Unresolved").await).await;
+    assert!(last_report().contains("NoService") && last_report().contains(fixture.cluster.namespace()));
+
+    fixture.add("x-0", "ready", &["10.9.0.1"]).await;
+    eventually("the report ends", WAIT_TIMEOUT, async || reports("Answered").await).await;
 }

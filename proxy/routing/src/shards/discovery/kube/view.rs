@@ -7,7 +7,7 @@ use std::{
 };
 
 use k8s_openapi::api::{
-    core::v1::Service,
+    core::v1::{Pod, Service},
     discovery::v1::{Endpoint, EndpointPort, EndpointSlice},
 };
 use kube::ResourceExt;
@@ -47,6 +47,7 @@ pub(super) struct View {
 pub(super) fn shards(
     services: &[Arc<Service>],
     slices: &[Arc<EndpointSlice>],
+    pods: &[Arc<Pod>],
     source: &KubernetesSource,
     before: &BTreeMap<ShardName, ShardSpec>,
 ) -> View {
@@ -59,19 +60,33 @@ pub(super) fn shards(
         }
     }
 
+    let shards_of_pods: BTreeMap<&str, &str> = pods
+        .iter()
+        .filter_map(|pod| Some((pod.metadata.name.as_deref()?, pod.labels().get(source.pod_label.as_ref()?)?.as_str())))
+        .collect();
+
     let mut services: Vec<&Service> = services.iter().map(AsRef::as_ref).collect();
     services.sort_by_key(|service| (&service.metadata.namespace, &service.metadata.name));
     for service in services {
         let meta = &service.metadata;
         let (Some(name), Some(namespace)) = (meta.name.as_deref(), meta.namespace.as_deref()) else { continue };
         let slices = by_service.get(&(namespace, name)).map(Vec::as_slice).unwrap_or_default();
-        match shard(service, name, slices, source, before) {
-            Ok(Found { shard: Some(shard), problem }) => {
-                view.problems.extend(problem);
-                add(&mut view, shard);
+        let groups = match &source.pod_label {
+            Some(label) => group_by_pod(slices, &shards_of_pods, label, &mut view.problems),
+            None => {
+                let shard = service.labels().get(&source.shard_label).map_or(name, String::as_str);
+                [(shard, slices.iter().flat_map(|slice| members(slice)).collect())].into()
             }
-            Ok(Found { shard: None, problem }) => view.problems.extend(problem),
-            Err(problem) => view.problems.push(problem),
+        };
+
+        for (shard_name, members) in groups {
+            match shard(service, shard_name, &members, source, before) {
+                Ok(Found { shard, problem }) => {
+                    view.problems.extend(problem);
+                    shard.into_iter().for_each(|shard| add(&mut view, shard));
+                }
+                Err(problem) => view.problems.push(problem),
+            }
         }
     }
 
@@ -80,6 +95,36 @@ pub(super) fn shards(
         view.shards = std::mem::take(&mut view.shards).into_iter().take(MAX_SHARDS).collect();
     }
     view
+}
+
+/// An endpoint with the ports of its slice.
+type Member<'a> = (&'a Endpoint, &'a [EndpointPort]);
+
+fn members(slice: &EndpointSlice) -> impl Iterator<Item = Member<'_>> {
+    slice.endpoints.iter().map(|endpoint| (endpoint, slice.ports.as_deref().unwrap_or_default()))
+}
+
+/// Groups a Service's endpoints by the shard that their pod's `label` names.
+fn group_by_pod<'a>(
+    slices: &[&'a EndpointSlice],
+    shards_of_pods: &BTreeMap<&str, &'a str>,
+    label: &str,
+    problems: &mut Vec<DiscoveryError>,
+) -> BTreeMap<&'a str, Vec<Member<'a>>> {
+    let mut groups: BTreeMap<_, Vec<_>> = BTreeMap::new();
+
+    for member @ (endpoint, _) in slices.iter().flat_map(|slice| members(slice)) {
+        let pod = endpoint.target_ref.as_ref().and_then(|target| target.name.as_deref()).unwrap_or_default();
+        match shards_of_pods.get(pod) {
+            Some(shard) => groups.entry(*shard).or_default().push(member),
+            // A deleted pod stays in the slice for a moment, but is no longer ready.
+            None if matches!(serving(endpoint), Serving::Ready) => {
+                problems.push(DiscoveryError::NoLabel { pod: pod.to_owned(), label: label.to_owned() });
+            }
+            None => {}
+        }
+    }
+    groups
 }
 
 pub(super) fn annotations(services: &[Arc<Service>], source: &KubernetesSource, source_name: &Arc<str>) -> Annotations {
@@ -109,13 +154,13 @@ struct Found {
 
 fn shard(
     service: &Service,
-    service_name: &str,
-    slices: &[&EndpointSlice],
+    name: &str,
+    members: &[Member<'_>],
     source: &KubernetesSource,
     before: &BTreeMap<ShardName, ShardSpec>,
 ) -> Result<Found, DiscoveryError> {
     let label = |key: &str| service.metadata.labels.as_ref().and_then(|labels| labels.get(key)).map(String::as_str);
-    let name = label(&source.shard_label).unwrap_or(service_name);
+    let service_name = service.name_any();
     let invalid_name = |why: String| DiscoveryError::Name { target: format!("service {service_name}"), why };
     let name = ShardName::new(name).map_err(|error| invalid_name(error.to_string()))?;
 
@@ -137,7 +182,7 @@ fn shard(
         },
     };
 
-    let Pods { mut serving, all } = pods(service, slices, source.port.as_ref());
+    let Pods { mut serving, all } = pods(service, members, source.port.as_ref());
     if serving.is_empty() {
         serving = known.into_iter().flat_map(|shard| &shard.addresses).copied().filter(|at| all.contains(at)).collect();
     }
@@ -194,24 +239,22 @@ struct Pods {
     all: BTreeSet<SocketAddr>,
 }
 
-fn pods(service: &Service, slices: &[&EndpointSlice], wanted: Option<&ServicePort>) -> Pods {
+fn pods(service: &Service, members: &[Member<'_>], wanted: Option<&ServicePort>) -> Pods {
     let mut ready = BTreeSet::new();
     let mut terminating = BTreeSet::new();
     let mut all = BTreeSet::new();
 
-    for slice in slices {
-        let Some(port) = port(service, slice.ports.as_deref().unwrap_or_default(), wanted) else { continue };
-        for endpoint in &slice.endpoints {
-            // Kubernetes guarantees that all addresses of an endpoint belong to the same pod, so the first is enough.
-            let address = endpoint.addresses.first().and_then(|address| address.parse::<IpAddr>().ok());
-            let Some(address) = address.map(|ip| SocketAddr::new(ip, port)) else { continue };
+    for (endpoint, ports) in members {
+        let Some(port) = port(service, ports, wanted) else { continue };
+        // Kubernetes guarantees that all addresses of an endpoint belong to the same pod, so the first is enough.
+        let address = endpoint.addresses.first().and_then(|address| address.parse::<IpAddr>().ok());
+        let Some(address) = address.map(|ip| SocketAddr::new(ip, port)) else { continue };
 
-            all.insert(address);
-            match serving(endpoint) {
-                Serving::Ready => _ = ready.insert(address),
-                Serving::Terminating => _ = terminating.insert(address),
-                Serving::No => {}
-            }
+        all.insert(address);
+        match serving(endpoint) {
+            Serving::Ready => _ = ready.insert(address),
+            Serving::Terminating => _ = terminating.insert(address),
+            Serving::No => {}
         }
     }
 

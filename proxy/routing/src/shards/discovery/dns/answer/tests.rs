@@ -76,12 +76,16 @@ fn records_determine_weight_and_state() {
             vec![srv(0, 0, 80, "a.test"), srv(0, 65_535, 80, "b.test"), srv(0, 7, 80, "c.test")],
             "a ready 100 [10.0.0.1:80]; b ready 256 [10.0.0.2:80]; c ready 7 [10.0.0.3:80]",
         ),
-        // Targets with higher priority numbers are draining, and only the ports of a target's lowest number are used.
+        // Targets with higher priority numbers are draining, and only a target's lowest number counts.
         (
-            vec![srv(20, 1, 80, "a.test"), srv(10, 1, 80, "b.test"), srv(20, 9, 81, "b.test")],
+            vec![srv(20, 1, 80, "a.test"), srv(10, 1, 80, "b.test"), srv(20, 9, 80, "b.test")],
             "a draining 1 [10.0.0.1:80]; b ready 1 [10.0.0.2:80]",
         ),
-        (vec![srv(0, 1, 81, "a.test"), srv(0, 5, 80, "a.test")], "a ready 5 [10.0.0.1:80, 10.0.0.1:81]"),
+        // Each port of a target is a server of its own.
+        (
+            vec![srv(0, 1, 81, "a.test"), srv(0, 5, 80, "a.test")],
+            "a_80 ready 5 [10.0.0.1:80]; a_81 ready 1 [10.0.0.1:81]",
+        ),
         // The root target means that the service is not available.
         (vec![srv(0, 0, 0, "")], ""),
     ] {

@@ -74,3 +74,12 @@ fn rotating_more_than_64_records_keeps_the_same_addresses() {
     };
     assert_eq!((kept(0).len(), kept(0)), (64, kept(50)));
 }
+
+#[test]
+fn hosts_file_provides_the_addresses_of_its_names() {
+    let mut hosts_file = Hosts::default();
+    hosts_file.read_hosts_conf("10.0.0.1 web1.example web1\n".as_bytes()).unwrap();
+    let (v4, v6) = lookup_in(&hosts_file, "web1").unwrap();
+    assert_eq!(merge_families(v4, v6, &[]).addresses, [IpAddr::from([10, 0, 0, 1])]);
+    assert!(lookup_in(&hosts_file, "web2").is_none());
+}

@@ -30,7 +30,7 @@ fn labelled(shard: &str, state: &str) -> Value {
 }
 
 fn view_of(services: &[Arc<Service>], slices: &[Arc<EndpointSlice>]) -> View {
-    shards(services, slices, &source(), &BTreeMap::new())
+    shards(services, slices, &[], &source(), &BTreeMap::new())
 }
 
 /// Formats each shard as `name state addresses`.
@@ -91,7 +91,7 @@ fn port_matches_by_name_service_port_or_pod_port() {
     let slices = [slice("web", &pods(&["10.0.0.1"]))];
     let at = |port| {
         let source = KubernetesSource { port: Some(port), ..source() };
-        shards(&services, &slices, &source, &BTreeMap::new())
+        shards(&services, &slices, &[], &source, &BTreeMap::new())
     };
     assert_eq!(describe(&at(ServicePort::Name("metrics".into()))), ["web ready 10.0.0.1:9888"]);
     assert_eq!(describe(&at(ServicePort::Number(80))), ["web ready 10.0.0.1:8000"]);
@@ -109,7 +109,7 @@ fn pods_that_are_not_ready_keep_their_addresses() {
         {"addresses": ["10.0.0.1"], "conditions": {"ready": false, "serving": false}},
         {"addresses": ["10.0.0.3"], "conditions": {"ready": false, "serving": false}},
     ]);
-    let second = shards(&drained, &[slice("x-0-web", &endpoints)], &source(), &first.shards);
+    let second = shards(&drained, &[slice("x-0-web", &endpoints)], &[], &source(), &first.shards);
     assert_eq!((describe(&second), kinds(&second)), (vec!["x-0 draining 10.0.0.1:8000".to_owned()], vec![]));
 }
 
@@ -119,10 +119,10 @@ fn service_without_pods_has_no_address() {
     let services = [service("x-0-web", &labelled("x-0", "ready"))];
     let first = view_of(&services, &[slice("x-0-web", &pods(&["10.0.0.1"]))]);
     for slices in [vec![], vec![slice("x-0-web", &pods(&[]))], vec![slice("x-1-web", &pods(&["10.0.0.1"]))]] {
-        let empty = shards(&services, &slices, &source(), &first.shards);
+        let empty = shards(&services, &slices, &[], &source(), &first.shards);
         assert_eq!((describe(&empty), kinds(&empty)), (vec![], vec!["address"]));
     }
-    assert_eq!(describe(&shards(&[], &[], &source(), &first.shards)), Vec::<String>::new());
+    assert_eq!(describe(&shards(&[], &[], &[], &source(), &first.shards)), Vec::<String>::new());
 }
 
 #[test]
@@ -131,7 +131,8 @@ fn unknown_state_is_ignored_and_reported() {
     let drained = view_of(&[service("x-0-web", &labelled("x-0", "drain"))], &slices);
     assert_eq!(describe(&drained), ["x-0 draining 10.0.0.1:8000"], "HAProxy's alias");
 
-    let misspelt = shards(&[service("x-0-web", &labelled("x-0", "drianing"))], &slices, &source(), &drained.shards);
+    let misspelt =
+        shards(&[service("x-0-web", &labelled("x-0", "drianing"))], &slices, &[], &source(), &drained.shards);
     assert_eq!(describe(&misspelt), ["x-0 draining 10.0.0.1:8000"]);
     assert_eq!(kinds(&misspelt), ["state"]);
     assert!(misspelt.problems[0].to_string().contains("\"drianing\""), "{}", misspelt.problems[0]);
@@ -171,7 +172,7 @@ fn release_and_region_come_from_labels() {
     let slices = [slice("a", &pods(&["10.0.0.1"])), slice("b", &pods(&["10.0.0.2"]))];
     let label = |text| Label::new(text).ok();
     let source = KubernetesSource { labels: Labels { release: label("r2"), region: label("eu") }, ..source() };
-    let view = shards(&services, &slices, &source, &BTreeMap::new());
+    let view = shards(&services, &slices, &[], &source, &BTreeMap::new());
     let labels: Vec<_> = view.shards.values().map(|shard| shard.labels.clone()).collect();
     let of = |release| Labels { release: label(release), region: label("eu") };
     assert_eq!(labels, [of("r1"), of("r2")], "a Service's label overrides the source's default");
@@ -199,4 +200,26 @@ fn draining_shard_is_a_last_resort_only_with_the_annotation() {
     Arc::make_mut(&mut services[2]).annotations_mut().insert(LAST_RESORT.into(), "true".into());
 
     assert_eq!(annotations(&services, &source(), &"test".into()).barred, [ShardName::new("b").unwrap()].into());
+}
+
+#[test]
+fn pod_label_divides_a_service_into_shards_that_keep_their_names() {
+    let pod = |name: &str, shard: &str| {
+        Arc::new(serde_json::from_value(json!({"metadata": {"name": name, "labels": {"shard": shard}}})).unwrap())
+    };
+    let endpoint = |ip: &str, pod: &str, ready: bool| json!({"addresses": [ip], "conditions": {"ready": ready}, "targetRef": {"kind": "Pod", "name": pod}});
+    let source = KubernetesSource { pod_label: Some("shard".into()), ..source() };
+    let pods = [pod("old", "0"), pod("new", "0"), pod("other", "1")];
+    let view = |endpoints: Value| {
+        shards(&[service("web", &json!({}))], &[slice("web", &endpoints)], &pods, &source, &BTreeMap::new())
+    };
+
+    let before = view(json!([endpoint("10.0.0.1", "old", true), endpoint("10.0.0.2", "other", true)]));
+    assert_eq!(describe(&before), ["0 ready 10.0.0.1:8000", "1 ready 10.0.0.2:8000"]);
+
+    let rolled = view(json!([endpoint("10.0.0.1", "deleted", false), endpoint("10.0.0.3", "new", true)]));
+    assert_eq!((describe(&rolled), kinds(&rolled)), (vec!["0 ready 10.0.0.3:8000".to_owned()], vec![]));
+
+    let unlabelled = view(json!([endpoint("10.0.0.4", "stray", true)]));
+    assert_eq!(unlabelled.problems[0].to_string(), "pod stray has no label shard");
 }
