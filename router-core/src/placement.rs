@@ -5,7 +5,7 @@
 //! - Weights: the score `-ln(u) / w` gives each shard a share proportional to its weight (Schindelhauer and
 //!   Schomaker, "Weighted distributed hash tables", SPAA 2005). A weight change moves no room between other shards.
 //! - Bounded loads: Mirrokni, Thorup and Zadimoghaddam, "Consistent hashing with bounded loads", SODA 2018; here the
-//!   bound is 1.25 × the mean load, scaled by each shard's weight.
+//!   bound is 1.1 × the mean load, scaled by each shard's weight. Loads are measured in participants.
 //!
 //! Two processes with the same view choose the same shard: scores depend only on names, weights and keys. The
 //! logarithm uses only operations that IEEE 754 defines exactly, because `f64::ln` may differ between platforms.
@@ -22,8 +22,10 @@ use crate::{
     shard_set::{Shard, ShardSet},
 };
 
-/// The load bound as a fraction of the mean: 5/4.
-const LOAD_BOUND: (u128, u128) = (5, 4);
+/// The load bound as a fraction of the mean: 11/10. Two shards then stay within 25 % of each other.
+const LOAD_BOUND: (u128, u128) = (11, 10);
+/// The load of a room whose participants have not arrived.
+pub(crate) const ROOM_LOAD: u32 = 3;
 
 /// Hashes a shard's name for rendezvous hashing. The result is the same in every process, unlike a [`ShardId`].
 pub(crate) fn seed(name: &ShardName) -> u64 {
@@ -42,18 +44,18 @@ pub fn order(key: RoomKey, shards: &ShardSet, preference: Option<&Preference>) -
 pub struct Candidate {
     /// The shard.
     pub shard: ShardId,
-    /// Number of rooms on the shard.
-    pub rooms: u32,
-    /// Maximum number of rooms: 1.25 × the mean load of the equally preferred shards, counting the new room and scaled
+    /// The shard's load, in participants.
+    pub load: u32,
+    /// The load at which it gets no more rooms: 1.1 × the mean load of the equally preferred shards, counting the new room and scaled
     /// by this shard's weight.
     pub bound: u64,
 }
 
 impl Candidate {
-    /// Returns whether one more room stays within the bound.
+    /// Returns whether the shard is below its bound.
     #[must_use]
     pub fn fits(&self) -> bool {
-        u64::from(self.rooms) < self.bound
+        u64::from(self.load) < self.bound
     }
 }
 
@@ -74,18 +76,17 @@ pub fn candidates(
 fn with_bounds(group: &[(u8, &Shard)], load: impl Fn(ShardId) -> u32) -> Vec<Candidate> {
     let weights: u128 = group.iter().map(|(_, shard)| u128::from(shard.weight)).sum();
     let loads: Vec<_> = group.iter().map(|(_, shard)| load(shard.id)).collect();
-    let rooms: u128 = loads.iter().copied().map(u128::from).sum();
+    let total: u128 = loads.iter().copied().map(u128::from).sum();
 
-    let with_load = |((_, shard), rooms_here): (&(u8, &Shard), u32)| candidate(shard, rooms_here, rooms, weights);
+    let with_load = |((_, shard), own): (&(u8, &Shard), u32)| candidate(shard, own, total, weights);
     group.iter().zip(loads).map(with_load).collect()
 }
 
-/// Computes a shard's load bound from the total `rooms` and `weights` of its group.
-fn candidate(shard: &Shard, rooms_here: u32, rooms: u128, weights: u128) -> Candidate {
-    // ceil(5/4 · (rooms + 1) · weight / weights), in integer arithmetic.
-    let share = LOAD_BOUND.0 * (rooms + 1) * u128::from(shard.weight);
+/// Computes a shard's load bound from the `total` load and the `weights` of its group.
+fn candidate(shard: &Shard, load: u32, total: u128, weights: u128) -> Candidate {
+    let share = LOAD_BOUND.0 * (total + u128::from(ROOM_LOAD)) * u128::from(shard.weight);
     let bound = u64::try_from(share.div_ceil(LOAD_BOUND.1 * weights)).unwrap_or(u64::MAX);
-    Candidate { shard: shard.id, rooms: rooms_here, bound }
+    Candidate { shard: shard.id, load, bound }
 }
 
 /// Chooses the shard for a new room: the first of the [`candidates`] that is below its bound. Returns `None` if no
@@ -99,19 +100,19 @@ pub fn place(
     avoid: &[ShardId],
     preference: Option<&Preference>,
 ) -> Option<ShardId> {
-    // The load bounds of equally preferred shards add up to more than the number of their rooms. One of the most
+    // The load bounds of equally preferred shards add up to more than their total load. One of the most
     // preferred shards is therefore always below its bound, and the other shards need not be considered.
     let group = most_preferred(shards, avoid, preference);
     let loads: Vec<_> = group.iter().map(|shard| load(shard.id)).collect();
     let weights: u128 = group.iter().map(|shard| u128::from(shard.weight)).sum();
-    let rooms: u128 = loads.iter().copied().map(u128::from).sum();
+    let total: u128 = loads.iter().copied().map(u128::from).sum();
 
     let mut best = None;
     let mut best_score = f64::INFINITY;
-    for (shard, rooms_here) in group.into_iter().zip(loads) {
+    for (shard, own) in group.into_iter().zip(loads) {
         // If scores are equal, the shard whose name sorts first wins, as in `ranked`.
         if let Some(score) = score::score_below(best_score, key, shard.seed, shard.weight)
-            && candidate(shard, rooms_here, rooms, weights).fits()
+            && candidate(shard, own, total, weights).fits()
         {
             best = Some(shard.id);
             best_score = score;

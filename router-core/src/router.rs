@@ -1,8 +1,8 @@
 //! The router, which maps each room to a shard.
 //!
 //! [`Router`] combines the shard registry, the sticky table and placement, and can be shared between threads. Each
-//! operation on a room runs under the lock of that room's table group. While that lock is held, the only other lock
-//! that is taken is the one that protects `Calls`, and a lookup needs it only for a failing shard or during a conflict.
+//! operation on a room runs under the lock of that room's table group. While that lock is held, the only other locks
+//! that are taken are those of `ExtraLoads` and `Calls`. A lookup needs only the latter, for a failing shard or a conflict.
 //! Registry changes are serialised by a separate lock, which lookups never take.
 //!
 //! The router guarantees the following invariants. The numbers match `docs/concepts.md`, and tests cite them.
@@ -22,6 +22,7 @@ mod calls;
 mod carried;
 mod choose;
 mod decide;
+mod load;
 mod media_loss;
 mod merge;
 mod outcome;
@@ -46,7 +47,7 @@ use arc_swap::ArcSwap;
 use parking_lot::{Mutex, MutexGuard};
 
 pub(crate) use self::outcome::Inserted;
-use self::{calls::Calls, pages::Pages};
+use self::{calls::Calls, load::ExtraLoads, pages::Pages};
 pub use self::{
     carried::Carried,
     media_loss::MediaReports,
@@ -131,6 +132,7 @@ pub struct Router {
     registry: Mutex<Registry>,
     rules: ArcSwap<Rules>,
     pages: Pages,
+    extra_loads: ExtraLoads,
     calls: Mutex<Calls>,
     /// The latest deadline of any room whose requests wait for a conflict to be resolved, as Unix time in milliseconds.
     /// After this time, lookups need not lock `calls` to check for a conflict.
@@ -165,6 +167,7 @@ impl Router {
             registry: Mutex::new(registry),
             rules: ArcSwap::default(),
             pages: Pages::default(),
+            extra_loads: ExtraLoads::default(),
             decider: settings.decider,
             restored_hold: settings.restored_hold,
             ttl: AtomicU64::new(millis(settings.ttl)),
@@ -382,7 +385,7 @@ impl Router {
     /// that is below its load bound.
     #[must_use]
     pub fn candidates(&self, key: RoomKey, preference: Option<&Preference>) -> Vec<Candidate> {
-        placement::candidates(key, &self.set.load(), |shard| self.table.rooms_on(shard), &[], preference)
+        placement::candidates(key, &self.set.load(), |shard| self.load(shard), &[], preference)
     }
 
     /// Picks a shard for a request without a room: one of the most preferred ready shards, at random and in proportion
@@ -443,7 +446,7 @@ impl Router {
         avoid: &[ShardId],
         preference: Option<&Preference>,
     ) -> Option<ShardId> {
-        placement::place(key, set, |shard| self.table.rooms_on(shard), avoid, preference)
+        placement::place(key, set, |shard| self.load(shard), avoid, preference)
     }
 
     fn registry(&self) -> MutexGuard<'_, Registry> {

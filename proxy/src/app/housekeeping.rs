@@ -1,10 +1,11 @@
-//! Periodic housekeeping: closes idle tunnels and connections, updates the budgets, and expires unused pins.
+//! Periodic housekeeping: closes idle tunnels and connections, updates budgets and loads, and expires unused pins.
 
 use std::{sync::Arc, time::Duration};
 
 use proxy_base::{local_error, log};
 use proxy_http::ProxyState;
-use router_core::time::Timestamp;
+use proxy_routing::replicas::ClusterHandle;
+use router_core::{shard_set::Shard, time::Timestamp};
 use tokio::time::{Instant, Interval, MissedTickBehavior, interval};
 
 use super::memory;
@@ -41,6 +42,8 @@ pub(super) async fn run(shared: Arc<ProxyState>, started: Instant) {
                 let settings = shared.settings.load();
                 shared.tunnels.tick(started.elapsed(), settings.tunnels.idle, settings.relays.idle);
 
+                count_participants(&shared);
+
                 let shards = shared.routing.router.shards();
                 for pool in &shared.pools {
                     pool.sweep(settings.upstream.pool_idle);
@@ -62,6 +65,20 @@ pub(super) async fn run(shared: Arc<ProxyState>, started: Instant) {
             }
         }
     }
+}
+
+/// Gives placement the number of participants on each shard, which is the number of its tunnels.
+fn count_participants(shared: &ProxyState) {
+    let routing = &shared.routing;
+    let now = routing.clock.now();
+
+    if let Some(view) = routing.cluster.as_ref().map(ClusterHandle::view) {
+        return routing.router.count_participants(|shard| view.tunnels.get(&shard.name).copied().unwrap_or(0), now);
+    }
+
+    let open = shared.tunnels.open_by_shard();
+    let participants = |shard: &Shard| open.get(&shard.id).map_or(0, |open| u32::try_from(*open).unwrap_or(u32::MAX));
+    routing.router.count_participants(participants, now);
 }
 
 fn ticks(period: Duration) -> Interval {

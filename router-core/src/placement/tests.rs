@@ -60,15 +60,15 @@ fn best(n: u64, set: &ShardSet) -> ShardId {
     order(key(n), set, None).next().unwrap()
 }
 
-/// Places `rooms` rooms one at a time and returns the loads, indexed by shard identifier.
+/// Places `rooms` rooms one at a time and returns their numbers, indexed by shard identifier.
 fn fill(set: &ShardSet, rooms: u64, start: u64) -> Vec<u32> {
     let loads = RefCell::new(vec![0u32; set.len()]);
     for n in start..start + rooms {
         let load = |id: ShardId| loads.borrow()[usize::from(id.0)];
         let shard = place(key(n), set, load, &[], None).unwrap();
-        loads.borrow_mut()[usize::from(shard.0)] += 1;
+        loads.borrow_mut()[usize::from(shard.0)] += ROOM_LOAD;
     }
-    loads.into_inner()
+    loads.into_inner().into_iter().map(|load| load / ROOM_LOAD).collect()
 }
 
 #[test]
@@ -97,10 +97,10 @@ fn full_shard_overflows_to_next_candidate() {
     let set = shards(&[("a", 1), ("b", 1), ("c", 1)]);
     for n in 0..50 {
         let order: Vec<_> = order(key(n), &set, None).collect();
-        // With 9 rooms plus the new one, the mean is 10/3 and the bound is ceil(4.17) = 5.
+        // With a load of 9 plus the new room's, the mean is 4 and the bound is ceil(4.4) = 5.
         let load = |id| if id == order[0] { 5 } else { 2 };
         assert_eq!(place(key(n), &set, load, &[], None), Some(order[1]));
-        // With 10 rooms plus the new one, the bound is ceil(4.58) = 5.
+        // With a load of 10 plus the new room's, the bound is ceil(4.77) = 5.
         let load = |id| if id == order[0] { 4 } else { 3 };
         assert_eq!(place(key(n), &set, load, &[], None), Some(order[0]));
     }
@@ -191,7 +191,7 @@ proptest! {
         }
     }
 
-    /// No shard ever has more than 1.25 × its share, rounded up.
+    /// No shard ever has more than 1.1 × its share, rounded up.
     #[test]
     fn balance_is_within_the_bound(weights in weights(), rooms in 1u64..400, start in 0u64..1 << 40) {
         let set = named(&weights);
@@ -201,7 +201,7 @@ proptest! {
         for (&load, &weight) in loads.iter().zip(&weights) {
             #[expect(clippy::cast_precision_loss, reason = "a few hundred rooms")]
             let share = rooms as f64 * f64::from(weight) / f64::from(total);
-            prop_assert!(f64::from(load) <= (1.25 * share).ceil() + 1e-9, "{load} of {share}");
+            prop_assert!(f64::from(load) <= (1.1 * share).ceil() + 1e-9, "{load} of {share}");
         }
     }
 
@@ -211,8 +211,8 @@ proptest! {
         let set = named(&vec![1; loads.len()]);
         let by_id: HashMap<_, _> = (0..).map(ShardId).zip(loads.iter().copied()).collect();
         let placed = place(key(n), &set, |id| by_id[&id], &[], None).unwrap();
-        let mean = f64::from(loads.iter().sum::<u32>() + 1) / f64::from(u32::try_from(loads.len()).unwrap());
-        prop_assert!(f64::from(by_id[&placed] + 1) <= (1.25 * mean).ceil());
+        let mean = f64::from(loads.iter().sum::<u32>() + ROOM_LOAD) / f64::from(u32::try_from(loads.len()).unwrap());
+        prop_assert!(f64::from(by_id[&placed] + 1) <= (1.1 * mean).ceil());
     }
 }
 

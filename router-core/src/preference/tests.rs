@@ -97,7 +97,7 @@ fn load_is_balanced_among_preferred_shards() {
     let preference = preference("", "r1", "", "");
     for n in 0..50 {
         let load = |id| if id == a1 { 100 } else { u32::from(id == a2) * 50 };
-        assert_eq!(place(key(n), &set, load, &[], Some(&preference)), Some(a2), "a1 exceeds 1.25 times the mean load");
+        assert_eq!(place(key(n), &set, load, &[], Some(&preference)), Some(a2), "a1 exceeds 1.1 times the mean load");
         let order: Vec<_> = order(key(n), &set, Some(&preference)).collect();
         assert!(order[..2].contains(&a1) && order[..2].contains(&a2), "{order:?}");
         let listed: Vec<_> =

@@ -49,6 +49,8 @@ impl Router {
             // The pins have frames of their own, which are sent as they change.
             table: _,
             is_complete: _,
+            // It is counted again every second.
+            extra_loads: _,
             // The next process has its own configuration and identity.
             rules: _,
             decider: _,

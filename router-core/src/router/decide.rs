@@ -146,7 +146,12 @@ impl Router {
         now: Timestamp,
     ) -> Result<(), Full> {
         let epoch = entry.slot().map_or(1, |known| known.epoch().saturating_add(1));
-        entry.put(Slot::new(shard, epoch, decider, now), self.max_pins.load(Relaxed))
+        self.store(entry, Slot::new(shard, epoch, decider, now))
+    }
+
+    pub(super) fn store(&self, entry: &mut LockedSlot<'_>, slot: Slot) -> Result<(), Full> {
+        self.extra_loads.room_opened(entry.key);
+        entry.put(slot, self.max_pins.load(Relaxed))
     }
 
     /// Sweeps a full table if that may free capacity, and returns whether it did free any. Tombstones that were kept

@@ -2,7 +2,6 @@
 
 use std::{
     cmp::Ordering::{Greater, Less},
-    sync::atomic::Ordering::Relaxed,
     time::Duration,
 };
 
@@ -83,7 +82,7 @@ impl Router {
         let existing =
             unexpired.and_then(|slot| Some((slot.pin(set.name(slot.shard())?), slot.shard(), slot.tunnels())));
 
-        let put = |entry: &mut LockedSlot<'_>| entry.put(Slot::from_pin(pin, shard), self.max_pins.load(Relaxed));
+        let put = |entry: &mut LockedSlot<'_>| self.store(entry, Slot::from_pin(pin, shard));
         let Some((ours, at, tunnels)) = existing else {
             return if put(entry).is_ok() { Merged::Taken } else { Merged::Full };
         };

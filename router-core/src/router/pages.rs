@@ -104,14 +104,22 @@ impl Router {
         let recently_announced =
             self.pages.get(key, now).is_some_and(|page| page.shard == shard && now < page.at + ANNOUNCE_INTERVAL);
         // A pinned room is recorded too, because its pin may expire before the participant joins.
-        !recently_announced && self.pages.put(key, shard, now)
+        !recently_announced && self.put_page(key, shard, now)
     }
 
     /// Records that `shard` served a room's page through another replica.
     pub(crate) fn page_elsewhere(&self, key: RoomKey, shard: &ShardName, now: Timestamp) {
         if let Some(shard) = self.set.load().by_name(shard.as_str()) {
-            self.pages.put(key, shard.id, now);
+            self.put_page(key, shard.id, now);
         }
+    }
+
+    fn put_page(&self, key: RoomKey, shard: ShardId, now: Timestamp) -> bool {
+        let is_recorded = self.pages.put(key, shard, now);
+        if is_recorded {
+            self.count_page(key, shard, now);
+        }
+        is_recorded
     }
 }
 

@@ -9,6 +9,7 @@ mod faults;
 mod grace;
 mod identifiers;
 mod last_resort;
+mod load;
 mod media_loss;
 mod merge;
 mod model;

@@ -14,7 +14,7 @@ pub(crate) struct Full;
 /// All changes to a pin go through this type, which keeps the digest, the room counts and the slot count consistent.
 pub(crate) struct LockedSlot<'a> {
     table: &'a Table,
-    key: RoomKey,
+    pub(crate) key: RoomKey,
     group: RwLockWriteGuard<'a, Group>,
 }
 

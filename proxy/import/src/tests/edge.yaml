@@ -131,7 +131,7 @@ log:
 # 49: carried over: peer haproxy 127.0.0.1:1024
 #      haproxy.peers, and cluster.peers: replicas share pins over their own protocol
 # 52: not needed: balance url_param room
-#      new rooms are placed on ready shards by a hash of their name, up to 1.25 times the mean load
+#      new rooms are placed on ready shards by a hash of their name, up to 1.1 times the mean load
 # 53: carried over: stick-table type string len 128 size 10k expire 10m peers local
 #      haproxy.table, rooms.ttl
 # 54: carried over: stick on urlp(room)

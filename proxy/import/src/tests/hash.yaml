@@ -37,7 +37,7 @@ shards:
 #      4. Start Roompin, on free ports if it shares HAProxy's machine, and wait until `roompin-proxy ctl haproxy` reports that it is safe to switch.
 #      5. Switch the traffic. On a shared machine, stop HAProxy, restore the ports and restart Roompin, which keeps its rooms in its snapshot. Keep the haproxy section while any HAProxy runs (docs/migrate-haproxy.md).
 # 11: not needed: hash-type consistent
-#      new rooms are placed on ready shards by a hash of their name, up to 1.25 times the mean load
+#      new rooms are placed on ready shards by a hash of their name, up to 1.1 times the mean load
 # 12: carried over: server one 10.0.0.11:80 check
 #      shards.static
 # 13: carried over: server two localhost:8000 check

@@ -179,11 +179,11 @@ haproxy:
 # 69: carried over: stick store-request hdr(X-StickToken) table nodes if { hdr(X-StickTokenFlag) -m found }
 #      rooms.parameter: every request with this parameter pins its room
 # 70: not needed: balance hdr(X-StickToken)
-#      new rooms are placed on ready shards by a hash of their name, up to 1.25 times the mean load
+#      new rooms are placed on ready shards by a hash of their name, up to 1.1 times the mean load
 # 71: not needed: hash-type consistent sdbm avalanche
-#      new rooms are placed on ready shards by a hash of their name, up to 1.25 times the mean load
+#      new rooms are placed on ready shards by a hash of their name, up to 1.1 times the mean load
 # 72: not needed: hash-balance-factor 150
-#      new rooms are placed on ready shards by a hash of their name, up to 1.25 times the mean load
+#      new rooms are placed on ready shards by a hash of their name, up to 1.1 times the mean load
 # 73: carried over: server 1-alpha 10.71.76.252:443 id 11 ssl verify none no-check agent-check agent-port 6060 agent-inter 10s weight 256
 #      shards.static
 # 74: PARTLY carried over: server 2-beta 10.71.77.252:443 id 12 backup ssl verify none no-check agent-check agent-port 6060 agent-inter 10s weight 256

@@ -27,7 +27,7 @@ const DEFAULT_KEY_LENGTH: u64 = 32;
 /// The shortest `len` that holds ordinary room names. Jitsi Meet generates names of four words, which often exceed 32
 /// characters.
 const MIN_KEY_LENGTH: u64 = 64;
-const PLACEMENT: &str = "new rooms are placed on ready shards by a hash of their name, up to 1.25 times the mean load";
+const PLACEMENT: &str = "new rooms are placed on ready shards by a hash of their name, up to 1.1 times the mean load";
 const NOT_BY_ROOM: &str = "HAProxy does not select the server by the room, and Roompin does, so clients may change \
     servers: switch when no conference is running";
 

@@ -248,9 +248,9 @@ pub(super) fn explain(response: &Value) -> String {
     let candidates = list(response, "candidates").map(|candidate| {
         let excess = if candidate["fits"] == false { ", above its share" } else { "" };
         format!(
-            "{} ({} of {} rooms{excess})",
+            "{} (load {} of {}{excess})",
             cell(&candidate["shard"]),
-            cell(&candidate["rooms"]),
+            cell(&candidate["load"]),
             cell(&candidate["bound"])
         )
     });

@@ -47,7 +47,7 @@ fn explain_output_is_formatted() {
         "prefers": {"shard": null, "release": "r2", "or_release": "r1", "region": null},
         "pin": {"shard": "alpha", "age_s": 60, "idle_s": 5, "tunnels": 2},
         "owner": {"id": "08", "address": "10.0.0.9:7946", "own": false},
-        "candidates": [{"shard": "beta", "rooms": 9, "bound": 8, "fits": false}, {"shard": "alpha", "rooms": 3, "bound": 8, "fits": true}],
+        "candidates": [{"shard": "beta", "load": 9, "bound": 8, "fits": false}, {"shard": "alpha", "load": 3, "bound": 8, "fits": true}],
     });
     let expected = "\
 room      ten/room
@@ -57,7 +57,7 @@ shard     alpha
 reason    pinned to alpha
 prefers   release r2, else r1
 owner     08 at 10.0.0.9:7946
-ranking   beta (9 of 8 rooms, above its share), alpha (3 of 8 rooms)
+ranking   beta (load 9 of 8, above its share), alpha (load 3 of 8)
 ";
     assert_eq!(show::explain(&response), expected);
     assert_eq!(show::time_of_day(1_795_247_447_381), "07:50:47Z");

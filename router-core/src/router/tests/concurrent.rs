@@ -35,8 +35,8 @@ fn concurrent_first_requests_get_same_shard() {
     }
     let rooms: Vec<_> = fixture.router.shards().iter().map(|s| fixture.router.rooms_on(s.id)).collect();
     assert_eq!((rooms.iter().sum::<u32>(), fixture.router.len()), (2000, 2000));
-    // The bound is 1.25 times the mean, plus a margin for concurrent placements.
-    assert!(rooms.iter().all(|&n| n <= 640), "{rooms:?}");
+    // The bound is 1.1 times the mean, plus a margin for concurrent placements.
+    assert!(rooms.iter().all(|&n| n <= 565), "{rooms:?}");
 }
 
 #[test]

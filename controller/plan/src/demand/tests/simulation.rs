@@ -110,7 +110,7 @@ impl SimShard {
 
 type SimShards = BTreeMap<String, SimShard>;
 
-/// Places rooms as the proxies do: randomly, among the shards with less than 1.25 times their share of rooms.
+/// Approximates the placement of the proxies: random, among the shards with less than 1.25 times their share of rooms.
 fn place_rooms(shards: &mut SimShards, waiting: &mut Vec<Conference>, now: usize, rng: &mut StdRng) {
     let mut open: Vec<_> = shards
         .values_mut()

@@ -11,6 +11,7 @@ use router_core::{
     placement::Candidate,
     preference::Preference,
     room::RoomKey,
+    router::Router,
     shard::{ShardName, ShardState},
     shard_set::{Shard, ShardSet},
 };
@@ -63,15 +64,18 @@ struct Owner {
 struct CandidateView {
     shard: ShardName,
     rooms: u32,
-    /// Upper bound on the shard's number of rooms. The shard exceeds it only if all other shards are equally full.
+    /// Number of participants, with a minimum for each room.
+    load: u32,
+    /// The load at which the shard gets no more rooms.
     bound: u64,
     fits: bool,
 }
 
 impl CandidateView {
-    fn new(candidate: &Candidate, shards: &ShardSet) -> Option<Self> {
-        let shard = shards.name(candidate.shard)?.clone();
-        Some(Self { shard, rooms: candidate.rooms, bound: candidate.bound, fits: candidate.fits() })
+    fn new(candidate: &Candidate, shards: &ShardSet, router: &Router) -> Option<Self> {
+        let Candidate { shard, load, bound } = *candidate;
+        let rooms = router.rooms_on(shard);
+        Some(Self { shard: shards.name(shard)?.clone(), rooms, load, bound, fits: candidate.fits() })
     }
 }
 
@@ -104,7 +108,11 @@ pub(in crate::admin) async fn explain(
         why,
         prefers,
         owner: owner(room.key, &members),
-        candidates: candidates.iter().take(MAX_CANDIDATES).filter_map(|one| CandidateView::new(one, &shards)).collect(),
+        candidates: candidates
+            .iter()
+            .take(MAX_CANDIDATES)
+            .filter_map(|one| CandidateView::new(one, &shards, router))
+            .collect(),
         pin: found.map(|view| RoomView::new(room.key, view, &state)),
     }))
 }

@@ -1,0 +1,31 @@
+//! New rooms go where the people are not.
+
+use super::*;
+
+#[test]
+fn pages_that_are_loaded_together_are_spread_beside_a_meeting() {
+    let fixture = Fixture::new(&["a", "b"]);
+    let (router, now) = (&fixture.router, fixture.now);
+    let busy = fixture.decide(0).shard;
+    let count = |now| router.count_participants(|shard| if shard.id == busy { 30 } else { 0 }, now);
+    count(now);
+
+    let mut on_busy = 0;
+    for n in 1..=200 {
+        let shard = router.preview(key(n), now, || None).unwrap();
+        router.page_loaded(key(n), shard, now);
+        on_busy += u32::from(shard == busy);
+    }
+    assert!((80..=110).contains(&on_busy), "{on_busy}");
+
+    count(now);
+    assert_eq!(router.load(busy), 30 + 3 * on_busy);
+
+    let total = || router.shards().iter().map(|shard| router.load(shard.id)).sum::<u32>();
+    let before = total();
+    fixture.decide(1);
+    assert_eq!(total(), before, "the pin replaces the page");
+
+    count(now + Duration::from_secs(60));
+    assert!(total() <= 33, "pages whose rooms have not opened no longer count");
+}
