@@ -3,6 +3,7 @@
 mod admin_port;
 mod bind;
 mod capacity;
+mod clock_step;
 mod components;
 mod file_check;
 mod haproxy;

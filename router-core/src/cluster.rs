@@ -388,6 +388,11 @@ impl Cluster {
         self.join.is_held = is_held;
     }
 
+    /// Records that the router has the pins of a replica that served until now, such as the process before an upgrade.
+    pub fn inherit_pins(&mut self) {
+        self.join.has_inherited_pins = true;
+    }
+
     /// Returns this replica's lifecycle state.
     #[must_use]
     pub fn state(&self) -> ReplicaState {
@@ -399,12 +404,6 @@ impl Cluster {
     #[must_use]
     pub fn reaches_expected(&self) -> bool {
         self.join.all_expected_linked(self.members.linked().count())
-    }
-
-    /// Returns whether discovery has reported a peer list, even an empty one.
-    #[must_use]
-    pub fn knows_peers(&self) -> bool {
-        self.join.is_known()
     }
 
     /// Returns the counts of operations in progress, for tests and metrics. All are zero in an idle cluster.

@@ -225,6 +225,11 @@ impl Registry {
         self.orders.all()
     }
 
+    /// Returns the overrides that other replicas need.
+    pub(crate) fn orders_to_share(&self, now: Timestamp) -> Vec<ShardOverride> {
+        self.orders.to_share(|name| self.entries.contains_key(name), now)
+    }
+
     /// Updates derived state after an input, and publishes the new view.
     fn refresh(&mut self, now: Timestamp, events: &mut Vec<ShardEvent>) {
         self.remove_expired(now);

@@ -10,6 +10,7 @@
 //! - `ROOMPIN_SIM_SEED=s` runs one seed and prints a trace.
 
 mod simulation {
+    mod balance;
     pub(super) mod bandwidth;
     mod calls;
     pub(super) mod check;

@@ -56,6 +56,12 @@ impl Readiness {
         self.with(|reasons| reasons.joining = joining);
     }
 
+    /// Returns whether this process has started without a predecessor's pins, and has not joined the others yet.
+    #[must_use]
+    pub fn is_joining(&self) -> bool {
+        self.with(|reasons| reasons.joining)
+    }
+
     /// Sets the reason why this replica cannot join the cluster, such as a rejection by a peer. `None` clears it.
     pub fn set_refused(&self, why: Option<String>) {
         self.with(|reasons| reasons.refused = why);

@@ -114,7 +114,6 @@ pub(crate) fn config(root: &mut Section<'_>) -> Config {
 
     warnings::shards(root, &config);
     warnings::labels(root, &config);
-    warnings::cluster(root, &config);
 
     config
 }

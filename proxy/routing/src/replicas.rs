@@ -110,8 +110,20 @@ pub struct View {
     pub members: Vec<Member>,
     /// The members and discovered peers that have no link, with the reason.
     pub unreachable: BTreeMap<SocketAddr, Outcome>,
+    /// Why the lookup of the peers may have missed a running replica.
+    pub lookup_problem: Option<String>,
+    /// Whether a message was too long to be sent.
+    pub has_dropped_oversized: bool,
     /// Number of tunnels per shard, summed over all replicas.
     pub tunnels: BTreeMap<ShardName, u32>,
+}
+
+impl View {
+    /// Returns whether this replica cannot join, and so places no room, because a peer rejects it.
+    pub fn is_rejected(&self) -> bool {
+        let is_joining = self.members.iter().any(|member| member.own && member.state == ReplicaState::Joining);
+        is_joining && self.unreachable.values().any(|outcome| outcome.refusal().is_some())
+    }
 }
 
 /// Cloneable handle to the cluster task. The handle is not connected to a task before the replica joins the cluster, or

@@ -46,6 +46,7 @@ use tokio::{
 use super::{
     admin_port::AdminPort,
     bind::{Base, Bound},
+    clock_step,
     components::{
         FIRST_SHARD, admin_state, await_first_shard, initial_readiness, routing, spawn_maintenance, start_modules,
         start_workers, watch_shards,
@@ -143,6 +144,7 @@ impl Components {
                 // that takes over already has the pin table, and queries other replicas about new rooms.
                 readiness.set_joining(true);
                 membership.join(mesh);
+                tokio::spawn(clock_step::restart_after_step(*clock, readiness.clone()));
             }
             snapshots.iter_mut().for_each(Snapshots::start);
         }

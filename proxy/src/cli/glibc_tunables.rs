@@ -4,9 +4,9 @@
 //! both buffers are aligned. Large responses over TLS then take 1.6 times as long. glibc reads the tunable that avoids
 //! the instruction only at program start, so the process has to re-execute itself.
 
-use std::{env, fs, os::unix::process::CommandExt, process::Command};
+use std::{env, fs, os::unix::process::CommandExt};
 
-use crate::upgrade::new_process::original_command_line;
+use crate::upgrade::new_process::own_command;
 
 const TUNABLES_VARIABLE: &str = "GLIBC_TUNABLES";
 /// Makes glibc use `rep movsb` only for copies of 1 GiB or more.
@@ -27,18 +27,9 @@ pub(super) fn apply() {
 
 /// Replaces the process with a copy that has the tunable set. Returns only on failure.
 fn re_execute() {
-    // Executing the real path instead of /proc/self/exe preserves the process name for `ps` and `pkill`. If the process
-    // was started through the dynamic loader, that path points to the loader, and only the original command line names
-    // the program.
-    let (Ok(path), Some(command_line)) = (env::current_exe(), original_command_line()) else { return };
-    let Some((name, arguments)) = command_line.split_first() else { return };
-
-    let _ = Command::new(path)
-        .arg0(name)
-        .args(arguments)
-        .env(TUNABLES_VARIABLE, TUNABLES)
-        .env(APPLIED_VARIABLE, "1")
-        .exec();
+    if let Ok(mut command) = own_command() {
+        let _ = command.env(TUNABLES_VARIABLE, TUNABLES).env(APPLIED_VARIABLE, "1").exec();
+    }
 }
 
 fn is_amd() -> bool {
@@ -47,6 +38,8 @@ fn is_amd() -> bool {
 
 #[cfg(test)]
 mod tests {
+    use std::process::Command;
+
     use super::*;
 
     /// The test runs itself in a child process, which re-executes regardless of the processor vendor.

@@ -4,6 +4,7 @@ use std::{
     env,
     ffi::OsString,
     fs, io,
+    os::unix::process::CommandExt,
     os::unix::{ffi::OsStringExt, fs::MetadataExt},
     path::Path,
     process::ExitStatus,
@@ -88,13 +89,26 @@ impl NewProcess {
 ///
 /// It differs from [`env::args_os`] after `ld.so [OPTION]... roompin-proxy run`, where the dynamic loader hides itself
 /// and its options from the program.
-pub(crate) fn original_command_line() -> Option<Vec<OsString>> {
+fn original_command_line() -> Option<Vec<OsString>> {
     let bytes = fs::read("/proc/self/cmdline").ok()?;
     let words = bytes.strip_suffix(b"\0")?.split(|byte| *byte == 0);
     let words: Vec<_> = words.map(|word| OsString::from_vec(word.to_vec())).collect();
 
     // Old kernels and some sandboxes truncate the file, so it is only used if it ends with all of the arguments.
     words.ends_with(&env::args_os().skip(1).collect::<Vec<_>>()).then_some(words)
+}
+
+/// Returns the command that has started this process.
+pub(crate) fn own_command() -> io::Result<std::process::Command> {
+    let command_line = original_command_line().unwrap_or_default();
+    let (name, arguments) = command_line.split_first().ok_or(io::ErrorKind::NotFound)?;
+
+    // Executing the real path instead of /proc/self/exe preserves the process name for `ps` and `pkill`. If the process
+    // was started through the dynamic loader, that path points to the loader, and only the original command line names
+    // the program.
+    let mut command = std::process::Command::new(env::current_exe()?);
+    command.arg0(name).args(arguments);
+    Ok(command)
 }
 
 /// Returns this process's program and arguments, with `--upgrade` added if it is missing.

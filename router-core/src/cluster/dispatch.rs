@@ -41,8 +41,9 @@ impl Cluster {
         let effects = self.members.link_up(node, now);
         self.apply_member_effects(effects, now);
 
-        let status = self.own_status(now);
-        self.send_urgent(node.id, Message::Status(status));
+        for message in self.status_messages(now) {
+            self.send_urgent(node.id, message);
+        }
 
         self.repair.link_up(node.id);
         self.links_changed(now);

@@ -191,7 +191,7 @@ pub(crate) mod seeds {
         let shard_override =
             |state| ShardOverride { shard: name(1), state, weight: None, at: Timestamp(5), by: ReplicaId(2) };
         let status = Status {
-            protocol: 1,
+            is_continued: false,
             state: ReplicaState::Ready,
             shards: vec![ShardReport { shard: name(1), down: true, tunnels: 3 }],
             orders: vec![shard_override(Some(ShardState::Draining)), shard_override(None)],

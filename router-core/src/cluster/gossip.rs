@@ -9,11 +9,11 @@ use std::{
 
 use super::{
     Cluster, Lane, Output, ReplicaId,
-    message::{IN_CALL, Message, PROTOCOL, ShardOverride, ShardReport, Status},
+    message::{IN_CALL, Message, ShardOverride, ShardReport, Status},
 };
 use crate::{
     pin::Pin,
-    registry::{ShardInput, Votes},
+    registry::{MAX_SHARD_NAMES, ShardInput, Votes},
     room::RoomKey,
     router::Merged,
     shard::{ShardId, ShardName, ShardState},
@@ -46,6 +46,8 @@ pub(super) struct GossipState {
     next_group: u8,
     next_scan: Timestamp,
     reports: BTreeMap<ReplicaId, Vec<ShardReport>>,
+    /// The reports in the parts of a status whose last part has not arrived.
+    partial_reports: BTreeMap<ReplicaId, BTreeMap<ShardName, ShardReport>>,
     /// The votes last passed to the registry, and the number of ready replicas.
     votes: (Vec<(ShardName, Votes)>, u32),
     /// This replica's tunnel count per shard.
@@ -63,6 +65,7 @@ impl GossipState {
             next_group: 0,
             next_scan: now,
             reports: BTreeMap::new(),
+            partial_reports: BTreeMap::new(),
             votes: (Vec::new(), 1),
             tunnels: BTreeMap::new(),
         }
@@ -71,6 +74,7 @@ impl GossipState {
     /// Discards a replica's shard reports.
     pub(super) fn forget(&mut self, replica: ReplicaId) {
         self.reports.remove(&replica);
+        self.partial_reports.remove(&replica);
     }
 
     pub(super) fn set_tunnel_counts(&mut self, tunnels: Vec<(ShardName, u32)>) {
@@ -191,7 +195,15 @@ impl Cluster {
 
     /// Handles a status message from another replica.
     pub(super) fn on_status(&mut self, from: ReplicaId, status: Status, now: Timestamp) {
-        let Status { state, shards, orders, .. } = status;
+        let Status { is_continued, state, shards, orders } = status;
+        let mut parts = self.gossip.partial_reports.remove(&from).unwrap_or_default();
+        parts.extend(shards.into_iter().map(|report| (report.shard.clone(), report)));
+        if is_continued && parts.len() <= MAX_SHARD_NAMES {
+            self.gossip.partial_reports.insert(from, parts);
+            return;
+        }
+
+        let shards: Vec<_> = parts.into_values().collect();
         self.track_calls(from, &shards, now);
         self.gossip.reports.insert(from, shards);
 
@@ -269,25 +281,16 @@ impl Cluster {
     pub(super) fn broadcast_status(&mut self, now: Timestamp) {
         self.gossip.next_status = now + STATUS_INTERVAL;
 
-        let weighted: Vec<_> =
-            self.router.orders().into_iter().filter(|shard_override| shard_override.weight.is_some()).collect();
-        if !weighted.is_empty() {
-            // Send the weight overrides before the status, which contains the same overrides without their weights.
-            // Otherwise the receiver would briefly apply the overrides without weights.
-            self.broadcast(Lane::Urgent, &Message::Weights(weighted));
+        for message in self.status_messages(now) {
+            self.broadcast(Lane::Urgent, &message);
         }
-
-        let status = Message::Status(self.own_status(now));
-        self.broadcast(Lane::Urgent, &status);
     }
 
-    pub(super) fn own_status(&self, now: Timestamp) -> Status {
-        Status {
-            protocol: PROTOCOL,
-            state: self.members.state(),
-            shards: self.reports(now),
-            orders: self.router.orders(),
-        }
+    /// Returns the messages that carry the overrides and this replica's status.
+    pub(super) fn status_messages(&self, now: Timestamp) -> Vec<Message> {
+        let mut messages = Message::overrides(self.router.orders_to_share(now));
+        messages.extend(Message::status(self.members.state(), self.reports(now)));
+        messages
     }
 
     /// Passes the ready replicas' votes on the shards to the registry, if they have changed.

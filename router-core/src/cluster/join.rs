@@ -3,6 +3,9 @@
 //!
 //! A joining replica gets pins in two ways. Pins created after it connected are pushed to it as to any peer, and older
 //! pins arrive in the snapshot. Merging is independent of the order.
+//!
+//! Without a snapshot, a replica becomes ready only if no other can have the pins: it knows its peers, and each of them
+//! is joining too or does not respond. Waiting alone never makes it ready.
 
 mod snapshot_server;
 #[cfg(test)]
@@ -15,15 +18,11 @@ pub(super) use self::snapshot_server::SnapshotServer;
 use super::{ReplicaId, ReplicaState};
 use crate::{placement::mix, time::Timestamp};
 
-/// Time after which the replica with the lowest ID becomes ready without a snapshot, if all expected peers are
-/// connected but still joining, so that none of them has a table to send.
+/// Time for which the replica with the lowest ID waits if all its peers are connected and joining. A replica that
+/// discovery does not list may still connect.
 const BOOTSTRAP_DELAY: Duration = Duration::from_secs(1);
-/// Maximum time to wait for a replica that can send a snapshot. The wait is limited because some of the peers that
-/// discovery found may be dead.
-const JOIN_TIMEOUT: Duration = Duration::from_secs(5);
-/// Maximum time to wait for a snapshot that is still arriving, or for the first discovery result. Requests are not
-/// blocked meanwhile, because a joining replica sends claims to other replicas.
-const MAX_JOIN_TIME: Duration = Duration::from_secs(30);
+/// Time after which a peer that is dialled in vain counts as stopped.
+const PEER_TIMEOUT: Duration = Duration::from_secs(5);
 /// Idle time after which the snapshot is requested from another replica, if there is one.
 const SNAPSHOT_IDLE_TIMEOUT: Duration = Duration::from_secs(1);
 /// Idle time after which the snapshot is requested again from the same replica.
@@ -49,8 +48,7 @@ struct PendingSnapshot {
 /// Progress of a replica from startup to readiness.
 #[derive(Debug)]
 pub(super) struct Join {
-    /// Time from which the join timeouts are measured: the start of the process, the first discovery result, or the
-    /// moment when peers stopped rejecting this replica's handshake.
+    /// The last time at which the peers changed, or another replica may have had the pins.
     since: Timestamp,
     /// Number of replicas that discovery found, including this one. `None` means no result yet, not that there are no
     /// peers.
@@ -60,6 +58,8 @@ pub(super) struct Join {
     /// Whether the caller has suspended joining, for example because the local clock differs so much from the other
     /// replicas' that the pins of a snapshot could not be used.
     pub(super) is_held: bool,
+    /// Whether the table comes from a replica that was serving until now, so that failing lookups need not delay this one.
+    pub(super) has_inherited_pins: bool,
     /// Snapshots that have been requested, with the most recent request last. A slow snapshot that was requested
     /// earlier may still complete first.
     snapshots: Vec<PendingSnapshot>,
@@ -75,6 +75,7 @@ impl Join {
             expected: None,
             refused: false,
             is_held: false,
+            has_inherited_pins: false,
             snapshots: Vec::new(),
             tried: BTreeSet::new(),
             done: false,
@@ -83,19 +84,13 @@ impl Join {
 
     /// Records the number of replicas that discovery found, including this one.
     pub(super) fn set_expected(&mut self, replicas: usize, now: Timestamp) {
-        if self.expected.replace(replicas).is_none() {
-            self.since = now;
-        }
+        self.expected = Some(replicas);
+        self.since = now;
     }
 
     /// Records whether an expected peer rejects this replica's handshake.
     pub(super) fn set_refused(&mut self, refused: bool) {
         self.refused = refused;
-    }
-
-    /// Returns whether discovery has reported a result.
-    pub(super) fn is_known(&self) -> bool {
-        self.expected.is_some()
     }
 
     /// Returns whether as many peers are connected as discovery found, or `false` before its first result.
@@ -121,13 +116,12 @@ impl Join {
         }
 
         let linked: Vec<_> = linked.collect();
-        if self.refused && all_joining(&linked) {
-            // The peer that rejects the handshake has the table, and becoming ready without that table would split
-            // rooms permanently. Keep restarting the timeouts until a snapshot can be requested.
+        if self.may_miss_pins(&linked) {
             self.since = now;
         }
 
-        self.done = self.should_stop_waiting(me, &linked, now);
+        let goes_first = self.all_expected_linked(linked.len()) && linked.iter().all(|(id, _)| me < *id);
+        self.done = now.since(self.since) >= if goes_first { BOOTSTRAP_DELAY } else { PEER_TIMEOUT };
         if self.done {
             return Some(JoinStep::Ready);
         }
@@ -193,23 +187,9 @@ impl Join {
         Some(again)
     }
 
-    fn should_stop_waiting(&self, me: ReplicaId, linked: &[(ReplicaId, ReplicaState)], now: Timestamp) -> bool {
-        let age = now.since(self.since);
-        let is_arriving =
-            |snapshot: &PendingSnapshot| snapshot.pins > 0 && now.since(snapshot.last_activity) < SNAPSHOT_IDLE_TIMEOUT;
-        let has_timed_out = age >= JOIN_TIMEOUT && self.is_known() && !self.snapshots.iter().any(is_arriving);
-        if age >= MAX_JOIN_TIME || has_timed_out {
-            return true;
-        }
-
-        let all_joining = all_joining(linked);
-        let all_linked = self.all_expected_linked(linked.len());
-        let has_lowest_id = linked.iter().all(|(id, _)| me < *id);
-        age >= BOOTSTRAP_DELAY && all_joining && all_linked && has_lowest_id
+    /// Returns whether another replica may have pins that this one lacks.
+    fn may_miss_pins(&self, linked: &[(ReplicaId, ReplicaState)]) -> bool {
+        let may_have_unknown_peers = self.expected.is_none() && !self.has_inherited_pins;
+        may_have_unknown_peers || self.refused || linked.iter().any(|(_, state)| *state != ReplicaState::Joining)
     }
-}
-
-/// Returns whether all connected peers are still joining.
-fn all_joining(linked: &[(ReplicaId, ReplicaState)]) -> bool {
-    linked.iter().all(|(_, state)| *state == ReplicaState::Joining)
 }

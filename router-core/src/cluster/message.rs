@@ -1,6 +1,7 @@
 //! Messages between replicas.
 
 mod codec;
+mod parts;
 
 pub use self::codec::MAX_MESSAGE;
 
@@ -117,7 +118,7 @@ pub enum Message {
         /// The shard that served the page.
         shard: ShardName,
     },
-    /// Operator overrides that set a weight, which [`Status`] cannot encode.
+    /// Operator overrides, sent before each status.
     Weights(Vec<ShardOverride>),
     /// A shard failed one of the sender's health checks, so the other replicas' votes will soon be needed.
     Doubt(ShardName),
@@ -126,13 +127,13 @@ pub enum Message {
 /// A replica's state and its view of the shards.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Status {
-    /// Latest protocol version that the replica supports.
-    pub protocol: u16,
+    /// Whether the next status has further reports, because they do not fit into one message.
+    pub is_continued: bool,
     /// Lifecycle state of the replica.
     pub state: ReplicaState,
     /// Reports for the shards whose health the replica knows.
     pub shards: Vec<ShardReport>,
-    /// Operator overrides known to the replica.
+    /// Operator overrides without their weights. Only 0.4.0 sends them here.
     pub orders: Vec<ShardOverride>,
 }
 

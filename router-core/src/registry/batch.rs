@@ -62,10 +62,15 @@ impl Batch<'_> {
                 registry.replicas = replicas;
                 registry.apply_votes(votes, now);
             }
-            ShardInput::Tick if !registry.sources.has_refused() => return,
-            // Refresh in order to retry the refused shards. One of them may be waiting for a free identifier, and an
-            // identifier becomes free without any input when the last pin that refers to it expires.
-            ShardInput::Tick => {}
+            ShardInput::Tick => {
+                registry.orders.expire(|name| registry.entries.contains_key(name), now);
+
+                // Refresh only to retry the refused shards. One of them may be waiting for a free identifier, and an
+                // identifier becomes free without any input when the last pin that refers to it expires.
+                if !registry.sources.has_refused() {
+                    return;
+                }
+            }
         }
 
         self.changed = true;

@@ -28,6 +28,11 @@ impl Router {
         self.registry().orders()
     }
 
+    /// Returns the overrides that other replicas need.
+    pub(crate) fn orders_to_share(&self, now: Timestamp) -> Vec<ShardOverride> {
+        self.registry().orders_to_share(now)
+    }
+
     /// Returns this replica's health votes, which are independent of the other replicas' votes. Each has the shard's
     /// name, whether the shard is down or removed, and the number of rooms pinned to it in the local table.
     ///

@@ -369,7 +369,7 @@ fn tunnel_counts_of_dead_replica_are_discarded() {
     let mut cluster = TestCluster::with_replicas(3);
     let (dead, shard) = (cluster.replicas[2].node.id, shard_name(0));
     let report = ShardReport { shard: shard.clone(), down: false, tunnels: 7 };
-    let last = Status { protocol: 2, state: ReplicaState::Ready, shards: vec![report], orders: Vec::new() };
+    let last = Status { is_continued: false, state: ReplicaState::Ready, shards: vec![report], orders: Vec::new() };
     for message in [Message::Status(last.clone()), Message::Goodbye, Message::Status(last)] {
         cluster.input(0, Input::Received { from: dead, message });
     }

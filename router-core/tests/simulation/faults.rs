@@ -15,6 +15,8 @@ use super::{
 pub(crate) enum Fault {
     // Starts a process. With `restored`, it loads the snapshot of the previous process on the host.
     Start { host: Host, restored: bool },
+    // Until the given time, a process that starts on the host cannot look up its peers.
+    LookupsFail { host: Host, until: Micros },
     // Kills the process. With `silent`, the host fails too, so its connections are not reset.
     Crash { host: Host, silent: bool },
     // Starts draining, as SIGTERM does.
@@ -64,6 +66,7 @@ impl World {
                     self.start(host, pins.unwrap_or_default());
                 }
             }
+            Fault::LookupsFail { host, until } => _ = self.net.lookups_fail_until.insert(host, until),
             Fault::Crash { host, silent } => self.crash(host, silent),
             Fault::Leave { host } => {
                 if let Some(slot) = self.hosts[host] {

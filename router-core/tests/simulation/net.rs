@@ -38,6 +38,8 @@ pub(crate) struct Net {
     pub(crate) pairs: BTreeMap<(Slot, Slot), usize>,
     /// Blocked paths, as source and destination host.
     pub(crate) blocked: BTreeSet<(Host, Host)>,
+    /// Time until which a host's lookups of its peers fail.
+    pub(crate) lookups_fail_until: BTreeMap<Host, Micros>,
     /// Time at which paths were last unblocked.
     pub(crate) released: Micros,
     /// Connections whose urgent queue is full, as pairs of sending and receiving replica.

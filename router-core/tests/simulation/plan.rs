@@ -1,6 +1,7 @@
 //! The scenario of a simulation run, generated from its seed in advance.
 
 mod calls;
+mod lookups;
 
 use std::{ops::Range, time::Duration};
 
@@ -36,6 +37,8 @@ pub(crate) enum Class {
     Full,
     /// Pins expire.
     Expiry,
+    /// Replicas start in any order while their lookups of each other fail.
+    Lookups,
     /// Shards are slow, or a large room makes them slow. `load.rs` builds these scenarios.
     Load,
     /// Jicofo or the bridges fail. `meetings.rs` builds these scenarios.
@@ -126,14 +129,14 @@ impl Plan {
             17 => Class::Chaos,
             18 => Class::Full,
             _ if seed % 40 == 19 => Class::Expiry,
-            _ => Class::Chaos,
+            _ => Class::Lookups,
         };
         let few = if rng.random_range(0..10) == 0 { rng.random_range(6..=9) } else { rng.random_range(2..=5) };
         let hosts = match class {
             Class::Calm if rng.random_range(0..20) == 0 => rng.random_range(6..=20),
             Class::Chaos if rng.random_range(0..30) == 0 => rng.random_range(6..=20),
             Class::Links | Class::Shards => few.max(3),
-            Class::Expiry => few.min(3),
+            Class::Expiry | Class::Lookups => few.min(3),
             _ => few,
         };
         let mut plan = Self::empty(seed, class, hosts);
@@ -154,6 +157,7 @@ impl Plan {
             Class::Chaos => generator.chaos(),
             Class::Calls => generator.calls(),
             Class::Expiry => generator.expiry(),
+            Class::Lookups => generator.lookups(),
         }
         generator.plan
     }

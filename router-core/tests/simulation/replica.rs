@@ -129,7 +129,7 @@ impl World {
                 self.after(n * 300 * MS, Event::Probe { host, shard });
             }
         }
-        let late = self.discovery_delay();
+        let late = self.discovery_delay(host);
         if late == 0 {
             self.report_peers(slot);
         } else {
@@ -140,7 +140,9 @@ impl World {
         for peer in self.living() {
             if peer != slot {
                 let after = self.rng.random_range(MS..60 * MS);
-                self.after(late + after, Event::Connect(slot, peer));
+                // A peer does not find the new replica either while its own lookups fail.
+                let peer_fails_until = self.net.lookups_fail_until.get(&self.replicas[peer].host).copied().unwrap_or(0);
+                self.at((self.now + late).max(peer_fails_until) + after, Event::Connect(slot, peer));
             }
         }
     }
@@ -170,6 +172,10 @@ impl World {
         };
         let tunnels = (0..self.plan.shards).map(|shard| (shard_name(shard), count(shard))).collect();
         self.input(slot, Input::Tunnels(tunnels));
+
+        let Replica { router, cluster, .. } = &self.replicas[slot];
+        let totals = cluster.tunnels_by_shard();
+        router.count_participants(|shard| totals.get(&shard.name).copied().unwrap_or(0), self.clock(slot));
     }
 
     /// Reports the discovered peers to a replica.
@@ -182,7 +188,11 @@ impl World {
 
     /// Returns the discovery delay for a replica that starts now. DNS is slow for some seeds, but never shortly before
     /// a fault, which could kill the last replica that has the table.
-    fn discovery_delay(&self) -> Micros {
+    fn discovery_delay(&self, host: Host) -> Micros {
+        if let Some(until) = self.net.lookups_fail_until.get(&host) {
+            return until.saturating_sub(self.now);
+        }
+
         let quiet = !self.plan.faults.iter().any(|(at, _)| *at > self.now && *at < self.now + 3 * SECOND);
         if self.plan.seed.is_multiple_of(4) && self.now > SECOND && quiet { 1_200 * MS } else { 0 }
     }

@@ -121,7 +121,7 @@ impl World {
         if matches!(self.plan.class, Class::Calm | Class::Churn | Class::Links | Class::Shards | Class::Chaos) {
             self.check_agreement();
         }
-        if self.plan.class == Class::Calls {
+        if matches!(self.plan.class, Class::Calls | Class::Lookups) {
             self.check_agreement();
             self.check_everybody_is_connected();
         }

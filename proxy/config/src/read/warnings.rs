@@ -2,31 +2,14 @@
 
 use std::{collections::HashMap, net::SocketAddr, time::Duration};
 
-use router_core::{cluster::message::MAX_MESSAGE, shard::Label};
+use router_core::shard::Label;
 
-use crate::{Config, DnsRecord, Shards, section::Section, units::format_size};
+use crate::{Config, DnsRecord, Shards, section::Section};
 
 /// Kubernetes' default for `terminationGracePeriodSeconds`.
 pub(super) const KUBERNETES_GRACE_PERIOD: Duration = Duration::from_secs(30);
 /// Maximum time for which Jitsi's Prosody holds a BOSH request (`bosh_max_wait`).
 pub(super) const MAX_BOSH_WAIT: Duration = Duration::from_secs(60);
-/// Size of a replica's status message: the fixed part, and the overhead per shard in addition to its name.
-const STATUS_BYTES: usize = 8;
-const STATUS_BYTES_PER_SHARD: usize = 6;
-
-/// Warns if the static shards do not fit into the status message that replicas send each other.
-pub(super) fn cluster(root: &Section<'_>, config: &Config) {
-    let shards = config.shards.fixed.iter().map(|shard| shard.name.as_str().len() + STATUS_BYTES_PER_SHARD);
-    let bytes = STATUS_BYTES + shards.sum::<usize>();
-    if config.cluster.is_some() && bytes > MAX_MESSAGE {
-        let limit = format_size(MAX_MESSAGE);
-        let message = format!(
-            "replicas cannot exchange their status: it takes {bytes} bytes with these shards, and the limit is {limit}; \
-             use fewer shards or shorter names"
-        );
-        root.warn("cluster", message);
-    }
-}
 
 /// Warns about inconsistent shard and health check settings. Avoids warnings that only result from other errors.
 pub(super) fn shards(root: &Section<'_>, config: &Config) {

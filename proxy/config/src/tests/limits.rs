@@ -3,12 +3,7 @@
 
 use std::fmt::Write;
 
-use router_core::cluster::{
-    ReplicaState,
-    message::{MAX_MESSAGE, Message, PROTOCOL, ShardReport, Status},
-};
-
-use super::{Config, SHARD, errors, fixture_dir, parse};
+use super::{SHARD, errors, parse};
 
 #[test]
 fn every_static_shard_may_use_aliases() {
@@ -58,24 +53,6 @@ fn errors_name_the_maximum_length_of_a_value() {
         let with = |length: usize| text.replace('@', &format!("/{}", "x".repeat(length - 1)));
         parse(&with(max)).unwrap();
         assert!(errors(&with(max + 1)).ends_with(&format!("at most {max} are accepted")), "{text}");
-    }
-}
-
-#[test]
-fn cluster_warns_exactly_when_its_status_exceeds_a_message() {
-    let directory = fixture_dir();
-    for (last, too_long) in [(49, false), (50, true)] {
-        let mut text = "cluster: {peers: [a:1], key_file: mesh.key}\nshards:\n  static:\n".to_owned();
-        for n in 0..238 {
-            let width = if n == 237 { last - 6 } else { 253 };
-            writeln!(text, "    - {{name: {n:x>width$}, address: '10.0.0.{n}:80'}}").unwrap();
-        }
-        let loaded = Config::parse(&text, &directory.path().join("roompin.yaml")).unwrap();
-        let shards = loaded.config.shards.fixed.into_iter();
-        let shards = shards.map(|shard| ShardReport { shard: shard.name, down: false, tunnels: 0 }).collect();
-        let status = Status { protocol: PROTOCOL, state: ReplicaState::Ready, shards, orders: Vec::new() };
-        assert_eq!(Message::Status(status).encode().len() > MAX_MESSAGE, too_long);
-        assert_eq!(loaded.warnings.iter().any(|warning| warning.message.contains("the limit is 60KiB")), too_long);
     }
 }
 

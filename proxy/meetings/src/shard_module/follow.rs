@@ -150,7 +150,9 @@ impl Feed {
         self.connect(&mut session).await?.detect_module().await?;
 
         loop {
-            poll.active = self.modules.routing.decider.is_local();
+            let routing = &self.modules.routing;
+            let is_rejected = routing.cluster.as_ref().is_some_and(|cluster| cluster.view().is_rejected());
+            poll.active = routing.decider.is_local() && !is_rejected;
             poll.health = self.modules.settings.load().as_ref().is_some_and(|settings| settings.wants_health);
 
             let page = match self.poll(&mut session, &poll).await {

@@ -162,7 +162,7 @@ pub(super) struct Poll {
     pub(super) follower: String,
     pub(super) boot: String,
     pub(super) cursor: u64,
-    /// Whether this process places rooms, which it no longer does after a hand-over.
+    /// Whether this process places rooms, which it does not after a hand-over or while its peers reject it.
     pub(super) active: bool,
     /// Whether the module should report the shard's health.
     pub(super) health: bool,

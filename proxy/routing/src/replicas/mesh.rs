@@ -30,7 +30,16 @@ mod peers;
 mod settings;
 mod table;
 
-use std::{io, net::SocketAddr, ops::RangeInclusive, sync::Arc, time::Duration};
+use std::{
+    io,
+    net::SocketAddr,
+    ops::RangeInclusive,
+    sync::{
+        Arc,
+        atomic::{AtomicBool, Ordering},
+    },
+    time::Duration,
+};
 
 use arc_swap::ArcSwap;
 use bytes::Bytes;
@@ -79,8 +88,8 @@ pub enum MeshEvent {
     BulkDrained(ReplicaId),
     /// Urgent frames were dropped. Not reported again until the queue has drained to half its capacity.
     Overflowed(ReplicaId),
-    /// Addresses of the discovered peers, excluding this replica's advertised address. First reported once every name
-    /// has been resolved, and then on each change.
+    /// Addresses of the discovered peers, excluding this replica's advertised address. Reported on each change, unless
+    /// there is a [`MeshHandle::lookup_problem`].
     Found(Vec<SocketAddr>),
 }
 
@@ -151,6 +160,7 @@ impl Mesh {
             counters,
             events,
             last_warning: Mutex::new(None),
+            lookup_problem: Mutex::new(None),
             stop: watch::Sender::new(false),
         });
 
@@ -168,7 +178,7 @@ impl Mesh {
         let start = move || peers::run(Arc::clone(&mesh), Arc::clone(&dialled), list.clone());
         shared.spawn(TASKS.restarting("mesh peer discovery", start));
 
-        MeshHandle { shared, targets, peers, accept: Mutex::new(Some(accept)) }
+        MeshHandle { shared, targets, peers, accept: Mutex::new(Some(accept)), has_dropped_oversized: false.into() }
     }
 }
 
@@ -179,6 +189,8 @@ pub struct MeshHandle {
     targets: Arc<Targets>,
     peers: watch::Sender<PeerList>,
     accept: Mutex<Option<JoinHandle<()>>>,
+    /// Whether a frame was too long to be sent.
+    pub(crate) has_dropped_oversized: AtomicBool,
 }
 
 impl MeshHandle {
@@ -187,6 +199,9 @@ impl MeshHandle {
         let sent = self.shared.table.lanes(to).map_or(Sent::NoLink, |lanes| lanes.push(lane, bytes));
         if sent == Sent::Full {
             self.shared.counters.drop_frame(lane);
+        }
+        if sent == Sent::TooLong && !self.has_dropped_oversized.swap(true, Ordering::Relaxed) {
+            tracing::error!("dropped a message to another replica, because it is too long");
         }
         sent
     }
@@ -236,6 +251,11 @@ impl MeshHandle {
     #[must_use]
     pub fn refusal(&self) -> Option<(SocketAddr, Outcome)> {
         self.targets.failures().into_iter().find(|(_, outcome)| outcome.refusal().is_some())
+    }
+
+    /// Returns why the last lookup of the peers may have missed a running replica, if it may.
+    pub fn lookup_problem(&self) -> Option<String> {
+        self.shared.lookup_problem.lock().clone()
     }
 
     /// Returns the discovered peers that have no link, with the reason.
@@ -301,6 +321,7 @@ struct Shared {
     events: mpsc::Sender<MeshEvent>,
     /// Time of the last warning about a rejected connection.
     last_warning: Mutex<Option<Instant>>,
+    lookup_problem: Mutex<Option<String>>,
     stop: watch::Sender<bool>,
 }
 

@@ -3,6 +3,7 @@
 
 use std::{
     collections::{BTreeMap, HashMap},
+    iter::{self, Peekable},
     net::SocketAddr,
     time::{Duration, Instant},
 };
@@ -18,15 +19,14 @@ use router_core::{
 };
 use serde::{Deserialize, Serialize};
 
-use super::mesh::{MeshEvent, MeshHandle};
+use super::mesh::{MAX_URGENT_BYTES, MeshEvent, MeshHandle};
 
 /// First byte of a mesh frame that carries a status report. The rest of the frame is the report as JSON.
 pub(super) const FRAME_TYPE: u8 = 130;
 /// Age at which a peer's report no longer shows that the peer can serve clients. Replicas report once per second.
 const REPORT_TTL: Duration = Duration::from_secs(4);
-/// Maximum number of shards that a report lists. A longer list might not fit into a frame, so above this limit only the
-/// number of shards is sent.
-const MAX_LISTED_SHARDS: usize = 256;
+/// Maximum size of a list of shards in a report. A frame has room for two of them, and for the settings.
+const MAX_LIST_BYTES: usize = MAX_URGENT_BYTES * 2 / 5;
 /// Difference between two replicas' clocks that is tolerated, because a delayed report can cause an apparent difference
 /// of this size.
 pub const CLOCK_TOLERANCE: Duration = Duration::from_secs(10);
@@ -38,7 +38,7 @@ pub struct Setup {
     /// The values of the compared settings, keyed by the name of the configuration field.
     pub settings: BTreeMap<String, String>,
     pub shard_count: usize,
-    /// The shards by name, or `None` if there are more than `MAX_LISTED_SHARDS`.
+    /// The shards by name, or `None` if they do not fit into a report.
     pub shards: Option<BTreeMap<String, ShardIdentity>>,
 }
 
@@ -58,10 +58,21 @@ impl Setup {
             Some((shard.name.to_string(), ShardIdentity { address: *shard.addresses.iter().min()?, boot: boot(shard) }))
         };
 
-        let shard_count = listed().count();
-        let shards = (shard_count <= MAX_LISTED_SHARDS).then(|| listed().filter_map(identify).collect());
-        Self { settings, shard_count, shards }
+        let mut shards = listed().filter_map(identify).peekable();
+        let fitting = take_fitting(&mut shards);
+        Self { settings, shard_count: listed().count(), shards: shards.peek().is_none().then_some(fitting) }
     }
+}
+
+/// Takes as many items as fit into a report.
+fn take_fitting<T: Serialize, C: FromIterator<T>>(items: &mut Peekable<impl Iterator<Item = T>>) -> C {
+    let mut bytes = 0;
+    let mut fits = |item: &T| {
+        let is_first = bytes == 0;
+        bytes += serde_json::to_vec(item).map_or(0, |json| json.len());
+        is_first || bytes <= MAX_LIST_BYTES
+    };
+    iter::from_fn(|| items.next_if(&mut fits)).collect()
 }
 
 #[derive(Clone, Copy, Debug, Deserialize, Serialize)]
@@ -89,6 +100,9 @@ struct Report {
     /// The sources of the sender's shards. Like `setup`, they are included only if the receiver may not know them.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     bindings: Option<Bindings>,
+    /// Whether the next report has further bindings.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    is_continued: bool,
 }
 
 /// The latest report of another replica.
@@ -101,6 +115,8 @@ pub struct PeerReport {
     pub setup: Option<Setup>,
     evacuating: Vec<ShardName>,
     bindings: Option<Bindings>,
+    /// The first parts of the next bindings.
+    partial_bindings: Bindings,
 }
 
 impl PeerReport {
@@ -140,9 +156,8 @@ impl Reports {
         }
     }
 
-    pub fn set_evacuating(&self, mut shards: Vec<ShardName>) {
-        shards.truncate(MAX_LISTED_SHARDS);
-        self.0.lock().evacuating = shards;
+    pub fn set_evacuating(&self, shards: Vec<ShardName>) {
+        self.0.lock().evacuating = take_fitting(&mut shards.into_iter().peekable());
     }
 
     pub fn another_evacuates(&self, shard: &ShardName) -> bool {
@@ -156,7 +171,6 @@ impl Reports {
     /// Sends this replica's report to all others.
     pub(super) fn send(&self, mesh: &MeshHandle, now: Timestamp, condition: Condition, bindings: Bindings) {
         let mut state = self.0.lock();
-        let bindings: Bindings = bindings.into_iter().take(MAX_LISTED_SHARDS).collect();
         if state.bindings != bindings {
             state.bindings = bindings;
             state.informed.clear();
@@ -164,21 +178,28 @@ impl Reports {
 
         let evacuating = state.evacuating.clone();
         for peer in mesh.links().iter().map(|link| link.node.id) {
-            let send = |setup, bindings| {
-                let report = Report { time_ms: now.0, condition, setup, evacuating: evacuating.clone(), bindings };
+            let send = |setup, bindings, is_continued| {
+                let evacuating = evacuating.clone();
+                let report = Report { time_ms: now.0, condition, setup, evacuating, bindings, is_continued };
                 if let Ok(json) = serde_json::to_vec(&report) {
                     let _ = mesh.send(peer, Lane::Urgent, Bytes::from([&[FRAME_TYPE], &json[..]].concat()));
                 }
             };
 
             if state.informed.contains(&peer) {
-                send(None, None);
-            } else {
-                // Both together might not fit into a frame.
-                send(None, Some(state.bindings.clone()));
-                send(state.own.clone(), None);
-                state.informed.push(peer);
+                send(None, None, false);
+                continue;
             }
+
+            let mut rest = state.bindings.clone().into_iter().peekable();
+            let mut is_continued = true;
+            while is_continued {
+                let part = take_fitting(&mut rest);
+                is_continued = rest.peek().is_some();
+                send(None, Some(part), is_continued);
+            }
+            send(state.own.clone(), None, false);
+            state.informed.push(peer);
         }
     }
 
@@ -211,17 +232,24 @@ impl Reports {
     }
 
     fn store(&self, from: ReplicaId, report: Report, now: Timestamp) {
-        let Report { time_ms, condition, setup, evacuating, bindings } = report;
+        let Report { time_ms, condition, setup, evacuating, bindings, is_continued } = report;
         let mut state = self.0.lock();
 
-        state.has_new_bindings |= setup.is_some() || bindings.is_some();
+        let known = state.peers.remove(&from).map(|it| (it.setup, it.bindings, it.partial_bindings));
+        let (known_setup, known_bindings, mut partial_bindings) = known.unwrap_or_default();
+        let is_last_part = bindings.is_some() && !is_continued;
+        partial_bindings.extend(bindings.into_iter().flatten());
+        state.has_new_bindings |= setup.is_some() || is_last_part;
 
-        let (known_setup, known_bindings) =
-            state.peers.remove(&from).map(|it| (it.setup, it.bindings)).unwrap_or_default();
-        let setup = setup.or(known_setup);
-        let bindings = bindings.or(known_bindings);
-        let clock_offset = Duration::from_millis(time_ms.abs_diff(now.0));
-        let report = PeerReport { received: Instant::now(), condition, clock_offset, setup, evacuating, bindings };
+        let report = PeerReport {
+            received: Instant::now(),
+            condition,
+            clock_offset: Duration::from_millis(time_ms.abs_diff(now.0)),
+            setup: setup.or(known_setup),
+            evacuating,
+            bindings: if is_last_part { Some(std::mem::take(&mut partial_bindings)) } else { known_bindings },
+            partial_bindings,
+        };
         state.peers.insert(from, report);
     }
 

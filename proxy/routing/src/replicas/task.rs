@@ -16,7 +16,6 @@ use proxy_base::{
     clock::Clock,
     events::{Category, Events, Severity},
     liveness::TASKS,
-    log::throttle::LogThrottle,
     metrics::Metrics,
     readiness::Readiness,
 };
@@ -35,7 +34,7 @@ use crate::{
     moves::Moves,
     replicas::{
         challenges::Challenges,
-        mesh::{self, Mesh, MeshEvent, MeshHandle, Sent},
+        mesh::{self, Mesh, MeshEvent, MeshHandle},
         metrics::ReplicaMetrics,
         predictions::Predictions,
         reports::Reports,
@@ -85,11 +84,10 @@ struct Task {
     statuses: Arc<Statuses>,
     /// The time since which this replica has been unable to reach any shard while another replica could.
     isolated_since: Option<Instant>,
-    /// Reason shown by `/readyz` while this replica cannot join because a peer rejects it or its clock is wrong.
-    refused: Option<String>,
+    /// Reason shown by `/readyz` while this replica cannot join.
+    obstacle: Option<String>,
     /// Whether the membership has changed since the view was last published.
     members_changed: bool,
-    oversized: LogThrottle,
 }
 
 /// Joins the cluster as `me`, and points `handle` at the new task.
@@ -97,7 +95,10 @@ pub(crate) fn start(handle: &ClusterHandle, mesh: Mesh, me: Node, parts: Cluster
     let (events, mesh_events) = mpsc::channel(MAX_QUEUED_EVENTS);
     let mesh = Arc::new(mesh.start(me, events));
     let settings = ClusterSettings { claim_timeout: parts.claim_timeout, seed: rand::random() };
-    let cluster = Cluster::new(me, Arc::clone(&parts.router), settings, parts.clock.now());
+    let mut cluster = Cluster::new(me, Arc::clone(&parts.router), settings, parts.clock.now());
+    if !parts.readiness.is_joining() {
+        cluster.inherit_pins();
+    }
 
     let (inbox, commands) = mpsc::channel(MAX_QUEUED_COMMANDS);
     let (view, view_rx) = watch::channel(Arc::default());
@@ -114,9 +115,8 @@ pub(crate) fn start(handle: &ClusterHandle, mesh: Mesh, me: Node, parts: Cluster
         predictions: Arc::default(),
         statuses: Arc::clone(&handle.statuses),
         isolated_since: None,
-        refused: None,
+        obstacle: None,
         members_changed: false,
-        oversized: LogThrottle::default(),
     };
 
     let linked = Arc::clone(&task.linked);
@@ -251,17 +251,8 @@ impl Task {
     fn apply_output(&mut self, output: Output) {
         match output {
             // A failed send is not retried, because replicas periodically compare their tables and exchange what is
-            // missing. Only an oversized message is lost permanently, so only that is logged.
-            Output::Send { to, lane, message } => {
-                if self.mesh.send(to, lane, Bytes::from(message.encode())) == Sent::TooLong
-                    && let Some(times) = self.oversized.due(Instant::now())
-                {
-                    tracing::error!(
-                        times,
-                        "dropped a mesh message that exceeds 60 KiB because there are too many shards"
-                    );
-                }
-            }
+            // missing.
+            Output::Send { to, lane, message } => _ = self.mesh.send(to, lane, Bytes::from(message.encode())),
             Output::Dial(address) => self.mesh.dial(address),
             Output::Answer { ticket, result } => {
                 if let Some(reply) = self.waiting.remove(&ticket) {
@@ -323,12 +314,7 @@ impl Task {
                 if *id == self.me.id && *state == ReplicaState::Ready {
                     self.check_isolation();
                     self.parts.readiness.set_joining(false);
-                    if !self.cluster.knows_peers() {
-                        tracing::warn!(
-                            "this replica became ready without discovering its peers because DNS lookups for \
-                         cluster.peers got no response; rooms may be split across shards until DNS responds"
-                        );
-                    }
+                    self.set_obstacle(None);
                 }
             }
             ClusterEvent::Conflict { key } => {
@@ -393,6 +379,8 @@ impl Task {
         let unlinked = members.iter().filter(|member| !member.own && member.link.is_none());
         let unlinked = unlinked.map(|member| (member.node.address, mesh::Outcome::Unreachable));
         let unreachable = unlinked.chain(self.mesh.unlinked()).collect();
-        self.view.send_replace(Arc::new(View { members, unreachable, tunnels }));
+        let lookup_problem = self.mesh.lookup_problem();
+        let has_dropped_oversized = self.mesh.has_dropped_oversized.load(Ordering::Relaxed);
+        self.view.send_replace(Arc::new(View { members, unreachable, lookup_problem, has_dropped_oversized, tunnels }));
     }
 }

@@ -202,6 +202,8 @@ impl Monitor {
             own,
             peers: peers.collect(),
             unreachable: view.unreachable.clone(),
+            lookup_problem: view.lookup_problem.clone(),
+            has_dropped_oversized: view.has_dropped_oversized,
             was_linked: self.was_linked,
         })
     }

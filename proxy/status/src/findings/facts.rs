@@ -287,6 +287,9 @@ pub(crate) struct ReplicaFacts {
     /// The other replicas with their reports.
     pub(crate) peers: Vec<(SocketAddr, Option<PeerReport>)>,
     pub(crate) unreachable: BTreeMap<SocketAddr, Outcome>,
+    /// Why the lookup of the peers may have missed a running replica.
+    pub(crate) lookup_problem: Option<String>,
+    pub(crate) has_dropped_oversized: bool,
     /// Whether this process has ever had a link to another replica.
     pub(crate) was_linked: bool,
 }

@@ -33,12 +33,21 @@ pub(super) fn check(facts: &Facts<'_>, found: &mut Vec<Finding>) {
     }
 
     let Some(replicas) = &facts.replicas else { return };
-    if replicas.peers.is_empty() && replicas.unreachable.is_empty() {
+    if let Some(problem) = &replicas.lookup_problem {
+        let cause = format!("{problem}, so a starting replica cannot tell whether others run");
+        let cure = "Repair DNS, and make cluster.peers list every replica, including this one.";
+        found.push(Warning.finding("replicas_apart", cause, cure).after(SHORT_DELAY));
+    } else if replicas.peers.is_empty() && replicas.unreachable.is_empty() {
         found.push(Info.finding(
             "replicas_apart",
             "no other replica was found",
             "If there is one, correct cluster.peers.",
         ));
+    }
+
+    if replicas.has_dropped_oversized {
+        let cause = "a message to the other replicas was too long, so they may lack part of this one's state";
+        found.push(Warning.finding("replicas_apart", cause, "Restart this replica, and report the fault."));
     }
 
     let delay = if replicas.was_linked { ROLLOUT_DELAY } else { SHORT_DELAY };
@@ -64,8 +73,9 @@ pub(super) fn check(facts: &Facts<'_>, found: &mut Vec<Finding>) {
 
 fn unreachable(why: Outcome, delay: Duration) -> Finding {
     if let Some(refusal) = why.refusal() {
+        // The replica that has started later stays unready. If both serve, the shard module counts them.
         let cause = format!("the replica shares no pins with this one: {refusal}");
-        return Critical.finding(
+        return Warning.finding(
             "replicas_apart",
             cause,
             "Correct the setting, and restart the replica that was wrong.",

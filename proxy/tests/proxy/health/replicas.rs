@@ -6,6 +6,7 @@ use super::{run, until_status};
 use crate::support::{
     Port,
     cluster::TestCluster,
+    dns::{DnsBehaviour, DnsServer},
     poll_until,
     proxy::{TestProxy, rooms},
     require,
@@ -90,13 +91,39 @@ async fn every_replica_reports_a_disagreement() {
 
 #[tokio::test]
 #[ignore = "needs faketime: make test-all"]
-async fn replica_whose_clock_is_hours_ahead_does_not_join() {
+async fn replica_whose_clock_is_hours_off_joins_when_it_is_set() {
+    for offset in ["+2h", "-2h"] {
+        let cluster = with_wrong_clock(offset).await;
+        fs::write(cluster.proxy(0).file("offset"), "+0\n").unwrap();
+        until_readiness(cluster.proxy(1), "ready").await;
+        cluster.wait_for_full_mesh().await;
+    }
+}
+
+#[tokio::test]
+#[ignore = "needs faketime: make test-all"]
+async fn replica_whose_clock_is_hours_ahead_serves_only_alone() {
+    let mut cluster = with_wrong_clock("+2h").await;
+    tokio::time::sleep(Duration::from_secs(6)).await;
+    until_readiness(cluster.proxy(1), "joining: its clock differs").await;
+
+    cluster.replicas[0].proxy.process.kill();
+    until_readiness(cluster.proxy(1), "ready").await;
+}
+
+/// Starts a replica, and a second one whose clock has the offset in the first one's file `offset`.
+async fn with_wrong_clock(offset: &str) -> TestCluster {
     let mut cluster = TestCluster::of(1, 1).await;
+    let file = cluster.proxy(0).file("offset");
+    fs::write(&file, format!("{offset}\n")).unwrap();
     let mut config = cluster.replica_config(cluster.mesh_addresses());
 
     // `faketime` would run the proxy as a child, which outlives the test.
     let library = format!("$({} -m -f +0 printenv LD_PRELOAD)", require("faketime", "faketime").display());
-    let variables = format!("LD_PRELOAD={library} FAKETIME=+2h DONT_FAKE_MONOTONIC=1");
+    let variables = format!(
+        "LD_PRELOAD={library} FAKETIME_TIMESTAMP_FILE={} FAKETIME_CACHE_DURATION=1 DONT_FAKE_MONOTONIC=1",
+        file.display()
+    );
     let script = format!("#!/bin/sh\n{variables} exec {} \"$@\"\n", config.program.display());
     config.program = cluster.proxy(0).file("ahead");
     let source = cluster.proxy(0).file("source");
@@ -106,9 +133,70 @@ async fn replica_whose_clock_is_hours_ahead_does_not_join() {
     cluster.launch(Port::reserve(), &config);
 
     until_status(cluster.proxy(0), 0, "its clock differs").await;
-    tokio::time::sleep(Duration::from_secs(6)).await;
     until_readiness(cluster.proxy(1), "joining: its clock differs from the other replicas' by about 120 min").await;
+    cluster
+}
 
-    cluster.replicas[0].proxy.process.kill();
-    until_readiness(cluster.proxy(1), "ready").await;
+#[tokio::test]
+async fn stalled_rollout_is_a_warning() {
+    let mut cluster = TestCluster::new(1).await;
+    let ports = [Port::reserve(), Port::reserve()];
+    let mut config = cluster.replica_config(ports.iter().map(Port::address).collect());
+    let [old, new] = ports;
+    cluster.launch(old, &config);
+    cluster.ready().await;
+
+    config.more = "rooms: {tenant_in_key: false}\n";
+    cluster.launch(new, &config);
+    for replica in 0..2 {
+        until_status(cluster.proxy(replica), 1, "the replica shares no pins with this one").await;
+    }
+    assert_eq!(cluster.proxy(0).get("/roompin:health").await.status, 200);
+}
+
+#[tokio::test]
+async fn replica_whose_peers_do_not_resolve_waits_and_then_has_all_pins() {
+    for (behaviour, problem) in
+        [(DnsBehaviour::Normal, "has no address"), (DnsBehaviour::ServFail, "cannot be looked up")]
+    {
+        let cluster = TestCluster::of(2, 1).await;
+        let placements = cluster.proxy(0).visit_all(&rooms("room", 60)).await;
+
+        let dns = DnsServer::start().await;
+        dns.set_behaviour("mesh.test", behaviour);
+        let mesh = Port::reserve();
+        let first = cluster.replicas[0].mesh;
+        let peers = format!("peers: [\"mesh.test:{}\"], servers: [\"{}\"]", first.port(), dns.address());
+        let config = cluster.replica_config(Vec::new());
+        let text = cluster.render_config(mesh.address(), &config).replace("peers: []", &peers);
+        let mut late = TestProxy::launch_binary(&config.program, &text);
+
+        let reason = format!("mesh.test in cluster.peers {problem}");
+        late.until_logged(&[&reason]).await;
+        tokio::time::sleep(Duration::from_secs(6)).await;
+        until_readiness(&late, &format!("joining: {reason}")).await;
+        until_status(&late, 0, &reason).await;
+
+        dns.host("mesh.test", 0, &[&first.ip().to_string()]);
+        dns.set_behaviour("mesh.test", DnsBehaviour::Normal);
+        late.ready().await;
+        assert_eq!(late.pins().await.len(), placements.len());
+    }
+}
+
+#[tokio::test]
+async fn replicas_with_many_long_shard_names_share_a_drain() {
+    let mut cluster = TestCluster::new(1).await;
+    let names: Vec<_> = (0..300).map(|n| format!("{:x>250}{n:03}", "")).collect();
+    let shards = named(&names.iter().map(|name| (name.as_str(), cluster.shards[0].addr)).collect::<Vec<_>>());
+    cluster.start_replicas(2, |_, config| config.shards.clone_from(&shards)).await;
+
+    let drain = format!("/v1/shards/{}/drain", names[299]);
+    assert_eq!(cluster.proxy(0).admin_request("POST", &drain).await.status, 200);
+    let state = async || cluster.proxy(1).json("/v1/shards").await["shards"][299]["state"].clone();
+    poll_until("the drain arrives", state, |state| state == "draining").await;
+
+    for replica in &cluster.replicas {
+        assert!(!replica.proxy.process.log().contains("too long"));
+    }
 }

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use proxy_config::Peer;
-use proxy_routing::replicas::mesh::{Mesh, MeshConfig, MeshEvent, Outcome, Side};
+use proxy_routing::replicas::mesh::{Mesh, MeshConfig, Outcome, Side};
 
 use super::replica::{Replica, config, eventually, ping};
 use crate::support::{Port, dns::DnsServer, relay::Relay};
@@ -23,7 +23,7 @@ async fn replicas_are_discovered_through_a_dns_name() {
         config
     };
     let mut a = Replica::start(1, name(config(), [127, 0, 0, 1])).await;
-    while a.event().await != MeshEvent::Found(Vec::new()) {}
+    eventually("the name is missing", || a.handle.lookup_problem().is_some()).await;
     server.host("mesh.test", 1, &["127.0.0.1", "127.0.0.2"]);
     let mut b = Replica::start(2, name(config(), [127, 0, 0, 2])).await;
     a.linked(&[2]).await;
@@ -36,7 +36,7 @@ async fn replicas_are_discovered_through_a_dns_name() {
     c.linked(&[1, 2]).await;
     // Removing the DNS records does not close existing links.
     server.remove("mesh.test");
-    a.until(|a| a.found.is_empty()).await;
+    eventually("the name is missing again", || a.handle.lookup_problem().is_some()).await;
     ping(&mut a, &mut c).await;
     assert_eq!((a.up_events, b.up_events, c.up_events), (2, 2, 2));
 }

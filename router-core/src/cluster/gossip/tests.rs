@@ -2,7 +2,7 @@ use super::*;
 use crate::{
     cluster::{ClusterSettings, Input, Node, ReplicaState},
     pin::DeciderId,
-    registry::RegistrySettings,
+    registry::{ProbeKind, RegistrySettings},
     router::{Router, RouterSettings},
     shard::ShardSpec,
 };
@@ -16,9 +16,13 @@ fn name(n: u64) -> ShardName {
 
 /// Creates a replica that has `count` shards and is connected to [`PEER`].
 fn replica(count: u64) -> Cluster {
+    replica_with((0..count).map(name))
+}
+
+fn replica_with(shards: impl Iterator<Item = ShardName>) -> Cluster {
     let (ttl, registry) = (Duration::from_secs(600), RegistrySettings::default());
     let router = Router::new(RouterSettings { ttl, max_pins: 10, decider: DeciderId(1), registry, restored_hold: ttl });
-    let shards = (0..count).map(|n| ShardSpec::new(name(n), ([192, 0, 2, 1], 80).into())).collect();
+    let shards = shards.map(|name| ShardSpec::new(name, ([192, 0, 2, 1], 80).into())).collect();
     router.handle(ShardInput::Discovered { source: "static".into(), shards, hold_down: ttl }, START);
     let node = |id, port| Node { id, address: ([192, 0, 2, 2], port).into(), started: START };
     let settings = ClusterSettings { claim_timeout: Duration::from_secs(1), seed: 1 };
@@ -48,7 +52,28 @@ fn tunnel_counts_of_all_replicas_are_added() {
     let mut cluster = replica(3);
     cluster.handle(Input::Tunnels(vec![(name(0), 1), (name(1), 2)]), START);
     let shards = [(1, 10), (2, 20)].map(|(n, tunnels)| ShardReport { shard: name(n), down: false, tunnels }).into();
-    let status = Status { protocol: PROTOCOL, state: ReplicaState::Ready, shards, orders: Vec::new() };
+    let status = Status { is_continued: false, state: ReplicaState::Ready, shards, orders: Vec::new() };
     cluster.handle(Input::Received { from: PEER, message: Message::Status(status) }, START);
     assert_eq!(cluster.tunnels_by_shard(), [(name(0), 1), (name(1), 12), (name(2), 20)].into());
+}
+
+#[test]
+fn status_and_overrides_of_the_most_shards_with_the_longest_names_arrive() {
+    let names = || (0..MAX_SHARD_NAMES).map(|n| ShardName::new(&format!("{n:x>253}")).unwrap());
+    let (mut sender, mut receiver) = (replica_with(names()), replica(0));
+
+    let passed = |shard| ShardInput::Probed { shard, probe: ProbeKind::Tcp, result: Ok(()) };
+    sender.router.set_registry(RegistrySettings::default().with(ProbeKind::Http, None));
+    sender.router.handle_all(names().map(passed), START);
+    sender.handle(Input::Tunnels(names().map(|name| (name, 1)).collect()), START);
+    let drained =
+        |shard| ShardOverride { shard, state: Some(ShardState::Draining), weight: Some(2), at: START, by: PEER };
+    sender.router.order_all(names().map(drained), START);
+
+    for message in sender.status_messages(START) {
+        let message = Message::decode(&message.encode()).unwrap();
+        receiver.handle(Input::Received { from: PEER, message }, START);
+    }
+    assert_eq!(receiver.tunnels_by_shard().len(), MAX_SHARD_NAMES);
+    assert_eq!(receiver.router.orders(), sender.router.orders());
 }

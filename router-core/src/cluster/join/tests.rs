@@ -20,6 +20,9 @@ fn id(n: u64) -> ReplicaId {
     ReplicaId(n)
 }
 
+/// The time for a replica that is still joining after a minute.
+const NEVER: u64 = u64::MAX;
+
 /// Polls a joining replica every 50 ms while its peers send nothing. Returns the time until it becomes ready, and the
 /// peers from which it requested a snapshot.
 fn ready_after(expected: usize, linked: &[(u64, ReplicaState)]) -> (u64, Vec<ReplicaId>) {
@@ -45,7 +48,7 @@ fn ready_with_discovery(expected: Option<(u64, usize)>, linked: &[(u64, ReplicaS
             None => {}
         }
     }
-    panic!("never ready");
+    (NEVER, requested)
 }
 
 #[test]
@@ -57,15 +60,31 @@ fn lone_replica_becomes_ready_quickly() {
 }
 
 #[test]
-fn join_timeouts_start_after_discovery() {
+fn replica_that_does_not_know_its_peers_waits() {
     // With a slow DNS server, the timeouts start when discovery reports the peers.
     assert_eq!(ready_with_discovery(Some((8_000, 1)), &[]), (9_000, vec![]));
     assert_eq!(ready_with_discovery(Some((8_000, 3)), &[]), (13_000, vec![]));
-    // If DNS never responds, the replica still becomes ready, whether alone or with other joining replicas.
-    assert_eq!(ready_with_discovery(None, &[]), (30_000, vec![]));
-    assert_eq!(ready_with_discovery(None, &[(6, Joining)]), (30_000, vec![]));
+    assert_eq!(ready_with_discovery(None, &[]), (NEVER, vec![]));
+    assert_eq!(ready_with_discovery(None, &[(6, Joining)]), (NEVER, vec![]));
     // Without a discovery result, the snapshot is still requested from a ready replica that connects by itself.
     assert_eq!(ready_with_discovery(None, &[(6, Ready)]).1[0], id(6));
+}
+
+#[test]
+fn replica_with_inherited_pins_does_not_wait_for_discovery() {
+    let mut join = Join::new(at(0));
+    join.has_inherited_pins = true;
+    assert_eq!(join.next(ME, [].into_iter(), at(4_999)), None);
+    assert_eq!(join.next(ME, [].into_iter(), at(5_000)), Some(JoinStep::Ready));
+}
+
+#[test]
+fn peer_that_is_discovered_late_gets_the_full_time_to_respond() {
+    let mut join = Join::new(at(0));
+    join.set_expected(2, at(0));
+    join.set_expected(2, at(4_000));
+    assert_eq!(join.next(ME, [].into_iter(), at(8_999)), None);
+    assert_eq!(join.next(ME, [].into_iter(), at(9_000)), Some(JoinStep::Ready));
 }
 
 #[test]
@@ -78,7 +97,7 @@ fn rejected_replica_is_not_ready_without_snapshot() {
         // replicas when half of the cluster has a different key.
         assert_eq!(join.next(ME, [(id(6), Joining)].into_iter(), at(millis)), None);
     }
-    // One ready peer that accepts the connection is enough. That peer gets the usual time to send the table.
+    // One ready peer that accepts the connection is enough.
     let ready = || [(id(6), Joining), (id(7), Ready)].into_iter();
     assert_eq!(join.next(ME, ready(), at(600_000)), Some(JoinStep::RequestSnapshot(id(7))));
     assert_eq!(join.next(ME, ready(), at(600_010)), None);
@@ -101,13 +120,11 @@ fn lowest_id_becomes_ready_first() {
 }
 
 #[test]
-fn silent_source_is_retried_until_join_timeout() {
-    let (millis, requested) = ready_after(2, &[(6, Ready)]);
-    assert_eq!((millis, requested), (5_000, vec![id(6), id(6)]));
+fn silent_source_is_retried_for_as_long_as_it_is_connected() {
+    assert_eq!(ready_after(2, &[(6, Ready)]), (NEVER, vec![id(6); 20]));
     // With two sources, the other one is tried after a second.
     let (millis, requested) = ready_after(3, &[(6, Ready), (7, Ready)]);
-    assert_eq!(millis, 5_000);
-    assert_eq!(requested.len(), 3, "{requested:?}");
+    assert_eq!(millis, NEVER);
     assert_ne!(requested[0], requested[1]);
     // A ready source is preferred, but a draining one is used if there is no other.
     assert_eq!(ready_after(3, &[(6, Draining), (7, Ready)]).1[0], id(7));
@@ -115,32 +132,17 @@ fn silent_source_is_retried_until_join_timeout() {
 }
 
 #[test]
-fn arriving_snapshot_extends_join_timeout() {
+fn slow_snapshot_is_awaited() {
     let mut join = Join::new(at(0));
     let peers = || [(id(6), Ready)].into_iter();
     assert_eq!(join.next(ME, peers(), at(0)), Some(JoinStep::RequestSnapshot(id(6))));
-    for millis in (0..20_000).step_by(500) {
+    for millis in (0..200_000).step_by(500) {
         join.on_snapshot_pins(id(6), 10, at(millis));
         assert_eq!(join.next(ME, peers(), at(millis + 1)), None);
     }
-    assert!(join.on_snapshot_end(id(6), 400));
-    assert!(!join.on_snapshot_end(id(6), 400), "completion is reported only once");
-    assert_eq!(join.next(ME, peers(), at(21_000)), None);
-
-    // The time that the replica waits before it becomes ready is still bounded.
-    let mut join = Join::new(at(0));
-    let mut requested = 0;
-    for millis in (0..).step_by(500) {
-        join.on_snapshot_pins(id(6), 10, at(millis));
-        match join.next(ME, peers(), at(millis)) {
-            Some(JoinStep::RequestSnapshot(_)) => requested += 1,
-            Some(JoinStep::Ready) => {
-                assert_eq!((millis, requested), (30_000, 1));
-                break;
-            }
-            None => {}
-        }
-    }
+    assert!(join.on_snapshot_end(id(6), 4_000));
+    assert!(!join.on_snapshot_end(id(6), 4_000), "completion is reported only once");
+    assert_eq!(join.next(ME, peers(), at(201_000)), None);
 }
 
 #[test]

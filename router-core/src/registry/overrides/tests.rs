@@ -22,7 +22,7 @@ fn registry(replica: u64) -> Registry {
 
 fn list(registry: &mut Registry) -> Vec<ShardEvent> {
     let shards = vec![ShardSpec::new(name("a"), ([127, 0, 0, 1], 80).into())];
-    let hold_down = std::time::Duration::ZERO;
+    let hold_down = Duration::ZERO;
     registry.handle(ShardInput::Discovered { source: "dns".into(), shards, hold_down }, Timestamp(1))
 }
 
@@ -93,6 +93,23 @@ fn override_limit_drops_the_oldest_override_of_a_removed_shard() {
     assert_eq!(registry.orders().len(), MAX_SHARD_NAMES);
     let kept = ["a", "s0", "s1", "s2", "s4096"].map(|shard| registry.orders.get(&name(shard)).is_some());
     assert_eq!(kept, [true, false, false, true, true]);
+}
+
+#[test]
+fn override_expires_only_after_its_shard_has_been_gone_for_a_week() {
+    let mut registry = registry(1);
+    let old = |shard| ShardOverride { shard: name(shard), ..order(Some(ShardState::Draining), 1, 1) };
+    // As after a restart, the overrides are far older than the process.
+    let start = Timestamp(1) + 10 * RETENTION;
+    registry.order_all([old("a"), old("gone")], start);
+
+    registry.handle(ShardInput::Tick, start);
+    registry.handle(ShardInput::Tick, start + RETENTION / 2);
+    assert_eq!(registry.orders(), [old("a"), old("gone")]);
+    assert_eq!(registry.orders_to_share(start), [old("a")]);
+
+    registry.handle(ShardInput::Tick, start + RETENTION);
+    assert_eq!(registry.orders(), [old("a")]);
 }
 
 fn orders() -> impl Strategy<Value = ShardOverride> {

@@ -146,6 +146,11 @@ impl Targets {
             .collect()
     }
 
+    /// Returns whether one of the addresses has turned out to lead to this process.
+    pub(super) fn has_dialled_itself(&self) -> bool {
+        self.lock().values().any(|(target, _)| *target.outcome.lock() == Some(Outcome::Itself))
+    }
+
     /// Stops all dialling.
     pub(super) fn stop(&self) {
         self.lock().drain().for_each(|(_, (_, task))| task.abort());

@@ -48,16 +48,16 @@ pub(super) async fn run(shared: Arc<Shared>, targets: Arc<Targets>, mut peers: w
         targets.list(&resolver.addresses(&list));
         resolver.resolve(&list).await;
         let mut addresses = resolver.addresses(&list);
-        let complete = resolver.is_complete(&list);
+        let lists_itself = addresses.contains(&shared.me.address) || targets.has_dialled_itself();
+        let problem = resolver.problem(&list, lists_itself);
+        let complete = problem.is_none();
+        *shared.lookup_problem.lock() = problem;
 
-        // Retry early if a name has had no DNS response yet, or if there are neither addresses nor links. When replicas
-        // are starting, their DNS records may be about to appear.
-        let retries_early = !complete || (addresses.is_empty() && !list.is_empty() && shared.table.is_empty());
-        let early_delay = retries_early.then(|| backoff.next_jittered(rand::random()));
+        // When replicas are starting, their DNS records may be about to appear.
+        let early_delay = (!complete).then(|| backoff.next_jittered(rand::random()));
 
         addresses.remove(&shared.me.address);
         targets.list(&addresses);
-        // The set of expected replicas is unknown until every name has had a DNS response.
         if complete && reported.as_ref() != Some(&addresses) {
             let found = MeshEvent::Found(addresses.iter().copied().collect());
             if shared.events.send(found).await.is_err() {
@@ -123,11 +123,23 @@ impl PeerResolver {
         }
     }
 
-    /// Returns whether every name has had a DNS response, even one saying that the name does not exist.
-    fn is_complete(&self, list: &[Peer]) -> bool {
-        list.iter().all(|peer| match peer {
-            Peer::Name { host, .. } => self.known.contains_key(host),
-            Peer::Address(_) => true,
+    /// Returns why the addresses may lack a running replica, if they may.
+    ///
+    /// A name without addresses can be a stopped container, but also a fault of DNS. A Kubernetes Service has all
+    /// replicas, so a response without this one is outdated. Both count only once the list contains this replica.
+    fn problem(&self, list: &[Peer], lists_itself: bool) -> Option<String> {
+        list.iter().find_map(|peer| {
+            let Peer::Name { host, .. } = peer else { return None };
+            let is_service = host.split('.').any(|label| label == "svc");
+
+            let problem = match self.known.get(host) {
+                None => "cannot be looked up",
+                Some(_) if lists_itself => return None,
+                Some(addresses) if addresses.is_empty() => "has no address",
+                Some(_) if is_service => "does not list this replica",
+                Some(_) => return None,
+            };
+            Some(format!("{host} in cluster.peers {problem}"))
         })
     }
 
@@ -146,5 +158,35 @@ impl PeerResolver {
         }
 
         found
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn list_is_complete_only_if_it_cannot_lack_a_running_replica() {
+        let other = vec![IpAddr::from([10, 0, 0, 2])];
+        let known = [("other.test", other.clone()), ("mesh.jitsi.svc", other), ("stopped.test", Vec::new())];
+        let resolver = PeerResolver {
+            hosts: Hosts::new(Vec::new()),
+            known: known.map(|(name, addresses)| (name.to_owned(), addresses)).into(),
+            failing: BTreeSet::new(),
+        };
+
+        for (host, lists_itself, problem) in [
+            ("10.0.0.2", false, None),
+            ("other.test", false, None),
+            ("failing.test", true, Some("cannot be looked up")),
+            ("stopped.test", false, Some("has no address")),
+            ("stopped.test", true, None),
+            ("mesh.jitsi.svc", false, Some("does not list this replica")),
+            ("mesh.jitsi.svc", true, None),
+        ] {
+            let list = [format!("{host}:7946").parse().unwrap()];
+            let expected = problem.map(|problem| format!("{host} in cluster.peers {problem}"));
+            assert_eq!(resolver.problem(&list, lists_itself), expected);
+        }
     }
 }

@@ -1,5 +1,4 @@
-//! Marks this replica as not ready while a peer rejects it, its clock is wrong, or only other replicas can reach the
-//! shards.
+//! Marks this replica as not ready while it cannot join, or only other replicas can reach the shards.
 
 use std::time::{Duration, Instant};
 
@@ -23,8 +22,8 @@ impl Task {
         self.reports.send(&self.mesh, self.parts.clock.now(), condition, self.parts.router.bindings());
     }
 
-    /// Keeps a joining replica unready, and logs why, while a peer rejects it or its clock is wrong. A replica that is
-    /// already ready stays ready.
+    /// Keeps a joining replica unready, and logs why, while a peer rejects it, its clock is wrong or its peers are
+    /// unknown. A replica that is already ready stays ready.
     pub(super) fn check_refusals(&mut self) {
         let refusal = self.mesh.refusal().map(|(address, why)| {
             format!("{address} refuses this replica: {}", why.refusal().unwrap_or_else(|| why.as_str()))
@@ -34,8 +33,15 @@ impl Task {
         let clock_problem = self.check_clock().map(|offset| {
             format!("its clock differs from the other replicas' by about {} min", (offset.as_secs() + 30) / 60)
         });
-        let why = if self.cluster.state() == ReplicaState::Joining { refusal.or(clock_problem) } else { None };
-        if why == self.refused {
+        let lookup_problem = self.mesh.lookup_problem().filter(|_| self.mesh.links().is_empty());
+
+        // A process that has taken over serves with the pins that it has, whatever the lookups say.
+        let why = refusal.or(clock_problem).or(lookup_problem.filter(|_| self.parts.readiness.is_joining()));
+        self.set_obstacle(why.filter(|_| self.cluster.state() == ReplicaState::Joining));
+    }
+
+    pub(super) fn set_obstacle(&mut self, why: Option<String>) {
+        if why == self.obstacle {
             return;
         }
 
@@ -43,7 +49,7 @@ impl Task {
             tracing::warn!("this replica cannot become ready: {why}");
         }
         self.parts.readiness.set_refused(why.clone());
-        self.refused = why;
+        self.obstacle = why;
     }
 
     /// Checks whether the local clock differs so much from the other replicas' that they would treat each other's pins

@@ -4,7 +4,7 @@ use super::DecodeError;
 use crate::{
     cluster::{
         ReplicaId, ReplicaState,
-        message::{ClaimRefusal, ShardOverride, ShardReport, Status},
+        message::{ClaimRefusal, PROTOCOL, ShardOverride, ShardReport, Status},
     },
     pin::{DeciderId, Pin},
     preference::Preference,
@@ -135,7 +135,11 @@ impl<'a> Reader<'a> {
     }
 
     pub(super) fn status(&mut self) -> Result<Status, DecodeError> {
-        let protocol = self.u16()?;
+        let is_continued = match self.u16()? {
+            0 => true,
+            PROTOCOL => false,
+            version => return Err(DecodeError::Value { field: "version", value: version.to_be_bytes()[1] }),
+        };
         let state = match self.u8()? {
             0 => ReplicaState::Joining,
             1 => ReplicaState::Ready,
@@ -146,7 +150,7 @@ impl<'a> Reader<'a> {
         let shards = self.list(7, |reader| {
             Ok(ShardReport { shard: reader.name()?, down: reader.bool("down")?, tunnels: reader.u32()? })
         })?;
-        Ok(Status { protocol, state, shards, orders: self.list(17, Self::shard_override)? })
+        Ok(Status { is_continued, state, shards, orders: self.list(17, Self::shard_override)? })
     }
 
     pub(super) fn shard_override(&mut self) -> Result<ShardOverride, DecodeError> {

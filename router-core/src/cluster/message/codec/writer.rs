@@ -1,7 +1,7 @@
 //! Encodes the fields of a message.
 
 use crate::{
-    cluster::message::{ShardOverride, Status},
+    cluster::message::{PROTOCOL, ShardOverride, Status},
     pin::Pin,
     preference::Preference,
     room::RoomKey,
@@ -99,7 +99,8 @@ impl Writer {
     }
 
     pub(super) fn status(&mut self, status: &Status) {
-        self.u16(status.protocol);
+        // The last part has the protocol version here. Receivers take the version from the handshake.
+        self.u16(if status.is_continued { 0 } else { PROTOCOL });
         self.u8(status.state as u8);
         self.list(&status.shards, |writer, report| {
             writer.name(&report.shard);
