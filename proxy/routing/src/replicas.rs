@@ -2,6 +2,7 @@
 //!
 //! A single task owns the state machine. Requests involve that task only for rooms that are not in the pin table.
 
+mod carried;
 pub mod challenges;
 pub mod membership;
 pub mod mesh;
@@ -23,7 +24,7 @@ use std::{
 };
 
 use arc_swap::ArcSwap;
-
+use parking_lot::Mutex;
 use router_core::{
     cluster::{Node, ReplicaState},
     pin::Pin,
@@ -37,6 +38,7 @@ use serde::Serialize;
 use tokio::sync::{mpsc, oneshot, watch};
 
 use crate::replicas::{
+    carried::Predecessor,
     mesh::{MeshHandle, Outcome},
     predictions::Predictions,
     reports::Reports,
@@ -121,8 +123,12 @@ pub struct View {
 impl View {
     /// Returns whether this replica cannot join, and so places no room, because a peer rejects it.
     pub fn is_rejected(&self) -> bool {
-        let is_joining = self.members.iter().any(|member| member.own && member.state == ReplicaState::Joining);
-        is_joining && self.unreachable.values().any(|outcome| outcome.refusal().is_some())
+        self.is_joining() && self.unreachable.values().any(|outcome| outcome.refusal().is_some())
+    }
+
+    /// Returns whether this replica is joining, which it also is before the first view is published.
+    fn is_joining(&self) -> bool {
+        self.members.iter().all(|member| !member.own || member.state == ReplicaState::Joining)
     }
 }
 
@@ -132,6 +138,7 @@ impl View {
 pub struct ClusterHandle {
     channels: Arc<ArcSwap<TaskChannels>>,
     statuses: Arc<Statuses>,
+    predecessor: Arc<Mutex<Option<Predecessor>>>,
 }
 
 #[derive(Debug)]
@@ -178,6 +185,11 @@ impl ClusterHandle {
 
     pub fn reports(&self) -> Arc<Reports> {
         Arc::clone(&self.channels.load().reports)
+    }
+
+    /// Returns whether this replica has begun to join, and has neither finished nor left.
+    pub fn is_joining(&self) -> bool {
+        self.mesh().is_some() && self.view().is_joining()
     }
 
     /// Returns whether all discovered replicas are linked.

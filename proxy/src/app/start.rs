@@ -144,7 +144,7 @@ impl Components {
                 // that takes over already has the pin table, and queries other replicas about new rooms.
                 readiness.set_joining(true);
                 membership.join(mesh);
-                tokio::spawn(clock_step::restart_after_step(*clock, readiness.clone()));
+                tokio::spawn(clock_step::restart_after_step(*clock, readiness.clone(), membership.handle().clone()));
             }
             snapshots.iter_mut().for_each(Snapshots::start);
         }

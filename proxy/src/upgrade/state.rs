@@ -13,7 +13,7 @@ pub(crate) fn early_owners(meeting_check: &MeetingCheck) -> [&dyn Owner; 1] {
 
 /// Returns the owners whose state is sent just before placement pauses. The router comes first, because the others
 /// depend on the shards' states.
-pub(crate) fn owners<'a>(shared: &'a ProxyState, admin: &'a AdminState) -> [&'a dyn Owner; 3] {
+pub(crate) fn owners<'a>(shared: &'a ProxyState, admin: &'a AdminState) -> Vec<&'a dyn Owner> {
     let ProxyState {
         routing,
         // `admin` has the same handles: the modules, and the meeting check, which is an early owner.
@@ -36,10 +36,10 @@ pub(crate) fn owners<'a>(shared: &'a ProxyState, admin: &'a AdminState) -> [&'a 
 
     let Routing {
         sessions,
+        cluster,
         // `admin.updates` carries the router, because it has to publish the changes.
         router: _,
-        // The next process joins the cluster as a new replica, and peering with HAProxy prevents an upgrade.
-        cluster: _,
+        // Peering with HAProxy prevents an upgrade.
         pin_listener: _,
         // This comes from the configuration.
         path_tenant: _,
@@ -53,7 +53,9 @@ pub(crate) fn owners<'a>(shared: &'a ProxyState, admin: &'a AdminState) -> [&'a 
         decider: _,
     } = &**routing;
 
-    [&admin.updates, &*admin.modules, &**sessions]
+    let mut owners: Vec<&dyn Owner> = vec![&admin.updates, &*admin.modules, &**sessions];
+    owners.extend(cluster.as_ref().map(|cluster| cluster as &dyn Owner));
+    owners
 }
 
 /// Returns the owners whose state is small and holds operators' commands. It is sent while placement is paused.
@@ -65,7 +67,10 @@ pub(crate) fn late_owners(admin: &AdminState) -> [&dyn Owner; 1] {
 mod tests {
     use proxy_base::carry::Carry;
     use proxy_meetings::shard_module::Modules;
-    use proxy_routing::{replicas::sessions::SuspendedSessions, shards::updates::ShardUpdates};
+    use proxy_routing::{
+        replicas::{ClusterHandle, sessions::SuspendedSessions},
+        shards::updates::ShardUpdates,
+    };
     use serde_json::Value;
     use testkit::repository::{read, released};
 
@@ -107,6 +112,7 @@ mod tests {
         assert_reads::<ShardUpdates>();
         assert_reads::<MeetingCheck>();
         assert_reads::<Modules>();
+        assert_reads::<ClusterHandle>();
         assert_reads::<SuspendedSessions>();
         assert_reads::<AdminState>();
     }

@@ -3,7 +3,10 @@
 #[cfg(test)]
 mod tests;
 
-use std::{collections::BTreeMap, time::Duration};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    time::Duration,
+};
 
 use serde::{Deserialize, Serialize};
 
@@ -47,6 +50,8 @@ pub(super) struct Overrides {
     by_shard: BTreeMap<ShardName, ShardOverride>,
     /// The time since which this process has seen no shard for an override.
     unused_since: BTreeMap<ShardName, Timestamp>,
+    /// The overrides whose shard this process has seen.
+    used: BTreeSet<ShardName>,
 }
 
 impl Overrides {
@@ -58,10 +63,12 @@ impl Overrides {
         self.by_shard.values().cloned().collect()
     }
 
-    /// Returns the overrides for other replicas. An old one without a shard is left out, or replicas would renew it for
-    /// each other forever.
+    /// Returns the overrides for other replicas. An old one is left out if this process has never seen its shard, or
+    /// replicas would renew it for each other forever.
     pub(super) fn to_share(&self, exists: impl Fn(&ShardName) -> bool, now: Timestamp) -> Vec<ShardOverride> {
-        self.by_shard.values().filter(|it| exists(&it.shard) || now < it.at + RETENTION).cloned().collect()
+        let is_shared =
+            |it: &&ShardOverride| exists(&it.shard) || self.used.contains(&it.shard) || now < it.at + RETENTION;
+        self.by_shard.values().filter(is_shared).cloned().collect()
     }
 
     /// Removes the overrides whose shards have been gone for [`RETENTION`].
@@ -69,6 +76,7 @@ impl Overrides {
         let before = std::mem::take(&mut self.unused_since);
         self.by_shard.retain(|shard, shard_override| {
             if exists(shard) {
+                self.used.insert(shard.clone());
                 return true;
             }
 
@@ -76,6 +84,7 @@ impl Overrides {
             self.unused_since.insert(shard.clone(), since);
             now < since.max(shard_override.at) + RETENTION
         });
+        self.used.retain(|shard| self.by_shard.contains_key(shard));
     }
 
     /// Records an override set on this replica. It always supersedes the previous override, even if that came from a

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use proxy_base::carry::Carry;
 use router_core::cluster::{Node, ReplicaId};
 use tokio::{
     net::TcpListener,
@@ -58,6 +59,9 @@ impl Membership {
             self.config.keys = mesh.keys();
             (self.config.peers, self.config.servers) = mesh.peers();
         }
+
+        // A rejoin continues like a new process.
+        self.handle.import(self.handle.export(self.parts.clock), self.parts.clock);
 
         self.handle.leave().await;
         self.handle.quit().await;

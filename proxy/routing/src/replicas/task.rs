@@ -29,7 +29,7 @@ use tokio::{
     time::MissedTickBehavior,
 };
 
-use super::{ClusterHandle, Command, LaneBytes, Link, MAX_QUEUED_COMMANDS, Member, TaskChannels, View};
+use super::{ClusterHandle, Command, LaneBytes, Link, MAX_QUEUED_COMMANDS, Member, Predecessor, TaskChannels, View};
 use crate::{
     moves::Moves,
     replicas::{
@@ -97,7 +97,11 @@ pub(crate) fn start(handle: &ClusterHandle, mesh: Mesh, me: Node, parts: Cluster
     let settings = ClusterSettings { claim_timeout: parts.claim_timeout, seed: rand::random() };
     let mut cluster = Cluster::new(me, Arc::clone(&parts.router), settings, parts.clock.now());
     if !parts.readiness.is_joining() {
-        cluster.inherit_pins();
+        // 0.4.0 does not describe itself, and counts as having had the pins.
+        let mut predecessor = handle.predecessor.lock();
+        let Predecessor { lacks_pins, peers } = predecessor.get_or_insert_default();
+        peers.iter().for_each(|peer| mesh.dial(*peer));
+        if *lacks_pins { parts.readiness.set_joining(true) } else { cluster.inherit_pins() }
     }
 
     let (inbox, commands) = mpsc::channel(MAX_QUEUED_COMMANDS);

@@ -248,7 +248,7 @@ pub(super) fn explain(response: &Value) -> String {
     let candidates = list(response, "candidates").map(|candidate| {
         let excess = if candidate["fits"] == false { ", above its share" } else { "" };
         format!(
-            "{} (load {} of {}{excess})",
+            "{} (load {}, limit {}{excess})",
             cell(&candidate["shard"]),
             cell(&candidate["load"]),
             cell(&candidate["bound"])

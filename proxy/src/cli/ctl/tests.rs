@@ -57,7 +57,7 @@ shard     alpha
 reason    pinned to alpha
 prefers   release r2, else r1
 owner     08 at 10.0.0.9:7946
-ranking   beta (load 9 of 8, above its share), alpha (load 3 of 8)
+ranking   beta (load 9, limit 8, above its share), alpha (load 3, limit 8)
 ";
     assert_eq!(show::explain(&response), expected);
     assert_eq!(show::time_of_day(1_795_247_447_381), "07:50:47Z");

@@ -204,6 +204,7 @@ impl Monitor {
             unreachable: view.unreachable.clone(),
             lookup_problem: view.lookup_problem.clone(),
             has_dropped_oversized: view.has_dropped_oversized,
+            is_joining: cluster.is_joining(),
             was_linked: self.was_linked,
         })
     }

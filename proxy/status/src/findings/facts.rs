@@ -290,6 +290,7 @@ pub(crate) struct ReplicaFacts {
     /// Why the lookup of the peers may have missed a running replica.
     pub(crate) lookup_problem: Option<String>,
     pub(crate) has_dropped_oversized: bool,
+    pub(crate) is_joining: bool,
     /// Whether this process has ever had a link to another replica.
     pub(crate) was_linked: bool,
 }

@@ -34,9 +34,13 @@ pub(super) fn check(facts: &Facts<'_>, found: &mut Vec<Finding>) {
 
     let Some(replicas) = &facts.replicas else { return };
     if let Some(problem) = &replicas.lookup_problem {
-        let cause = format!("{problem}, so a starting replica cannot tell whether others run");
         let cure = "Repair DNS, and make cluster.peers list every replica, including this one.";
-        found.push(Warning.finding("replicas_apart", cause, cure).after(SHORT_DELAY));
+        let finding = if replicas.is_joining && replicas.peers.is_empty() {
+            Critical.finding("replicas_apart", format!("{problem}, so this replica opens no room"), cure)
+        } else {
+            Warning.finding("replicas_apart", format!("{problem}, so replicas may not find each other"), cure)
+        };
+        found.push(finding.after(SHORT_DELAY));
     } else if replicas.peers.is_empty() && replicas.unreachable.is_empty() {
         found.push(Info.finding(
             "replicas_apart",
@@ -78,7 +82,7 @@ fn unreachable(why: Outcome, delay: Duration) -> Finding {
         return Warning.finding(
             "replicas_apart",
             cause,
-            "Correct the setting, and restart the replica that was wrong.",
+            "Give the replica that is not ready the other's setting, and restart it.",
         );
     }
 

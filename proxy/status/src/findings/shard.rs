@@ -223,7 +223,7 @@ fn check_name(facts: &ShardFacts<'_>) -> Option<Finding> {
 
     (is_address && SourceKind::of(&shard.source) == Some(SourceKind::Dns)).then(|| {
         let cause = "its name is only its address, so its rooms move when its web server gets a new one";
-        let cure = "Use shards.kubernetes with pod_label, or give each shard a Service or an SRV target of its own.";
+        let cure = "At a quiet time, use shards.kubernetes with pod_label, or a Service or SRV target for each shard.";
         Warning.finding("discovery", cause, cure)
     })
 }

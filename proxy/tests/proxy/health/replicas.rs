@@ -5,13 +5,14 @@ use std::{fs, process::Command, time::Duration};
 use super::{run, until_status};
 use crate::support::{
     Port,
-    cluster::TestCluster,
+    cluster::{ReplicaConfig, TestCluster, is_fully_meshed},
     dns::{DnsBehaviour, DnsServer},
     poll_until,
     proxy::{TestProxy, rooms},
     require,
     shards::{fixed, named},
 };
+use crate::upgrade::upgrades::{UPGRADE_SOCKET, Upgrades};
 
 async fn until_readiness(proxy: &TestProxy, text: &str) {
     poll_until(text, async || proxy.admin_request("GET", "/readyz").await.body, |body| body.starts_with(text)).await;
@@ -156,32 +157,54 @@ async fn stalled_rollout_is_a_warning() {
 
 #[tokio::test]
 async fn replica_whose_peers_do_not_resolve_waits_and_then_has_all_pins() {
-    for (behaviour, problem) in
-        [(DnsBehaviour::Normal, "has no address"), (DnsBehaviour::ServFail, "cannot be looked up")]
-    {
+    let check = async |behaviour, problem| {
         let cluster = TestCluster::of(2, 1).await;
         let placements = cluster.proxy(0).visit_all(&rooms("room", 60)).await;
 
         let dns = DnsServer::start().await;
         dns.set_behaviour("mesh.test", behaviour);
         let mesh = Port::reserve();
-        let first = cluster.replicas[0].mesh;
-        let peers = format!("peers: [\"mesh.test:{}\"], servers: [\"{}\"]", first.port(), dns.address());
-        let config = cluster.replica_config(Vec::new());
-        let text = cluster.render_config(mesh.address(), &config).replace("peers: []", &peers);
-        let mut late = TestProxy::launch_binary(&config.program, &text);
+        let late = launch_with_named_peer(&cluster, &mesh, &dns);
 
         let reason = format!("mesh.test in cluster.peers {problem}");
         late.until_logged(&[&reason]).await;
-        tokio::time::sleep(Duration::from_secs(6)).await;
+        let mut upgrades = Upgrades::default();
+        upgrades.upgrade(&late).await;
+        until_status(&late, 2, &reason).await;
         until_readiness(&late, &format!("joining: {reason}")).await;
-        until_status(&late, 0, &reason).await;
 
-        dns.host("mesh.test", 0, &[&first.ip().to_string()]);
+        dns.host("mesh.test", 0, &[&cluster.replicas[0].mesh.ip().to_string()]);
         dns.set_behaviour("mesh.test", DnsBehaviour::Normal);
-        late.ready().await;
+        until_readiness(&late, "ready").await;
         assert_eq!(late.pins().await.len(), placements.len());
-    }
+    };
+    tokio::join!(check(DnsBehaviour::Normal, "has no address"), check(DnsBehaviour::ServFail, "cannot be looked up"));
+}
+
+#[tokio::test]
+async fn upgraded_replica_finds_its_peers_without_dns() {
+    let cluster = TestCluster::of(1, 1).await;
+    let dns = DnsServer::start().await;
+    dns.host("mesh.test", 0, &[&cluster.replicas[0].mesh.ip().to_string()]);
+    let mesh = Port::reserve();
+    let mut second = launch_with_named_peer(&cluster, &mesh, &dns);
+    second.ready().await;
+
+    dns.remove("mesh.test");
+    let mut upgrades = Upgrades::default();
+    upgrades.upgrade(&second).await;
+    let members = async || second.json("/v1/members").await["members"].as_array().unwrap().clone();
+    poll_until("the new process has a link", members, |members| is_fully_meshed(members, 2)).await;
+}
+
+/// Starts a replica that knows the first one as `mesh.test`, and that the first one does not know.
+fn launch_with_named_peer(cluster: &TestCluster, mesh: &Port, dns: &DnsServer) -> TestProxy {
+    let port = cluster.replicas[0].mesh.port();
+    let peers = format!("peers: [\"mesh.test:{port}\"], servers: [\"{}\"]", dns.address());
+    let config = ReplicaConfig { more: UPGRADE_SOCKET, ..cluster.replica_config(Vec::new()) };
+
+    let text = cluster.render_config(mesh.address(), &config).replace("peers: []", &peers);
+    TestProxy::launch_binary(&config.program, &text)
 }
 
 #[tokio::test]

@@ -227,3 +227,14 @@ async fn shard_that_is_named_after_its_address_is_reported() {
         "{status}"
     );
 }
+
+#[tokio::test]
+async fn shard_keeps_its_name_when_its_target_loses_the_other_port() {
+    let server = two_shards().await;
+    server.service(SERVICE, 1, &[(0, 50, 81, "web-0.web.test"), (0, 50, 82, "web-0.web.test")]);
+    let proxy = start_proxy(&[&server], &format!("srv: {SERVICE}")).await;
+
+    server.service(SERVICE, 1, &[(0, 7, 82, "web-0.web.test")]);
+    proxy.until_shard("web-0_82", "the new weight", |shard| shard["weight"] == 7.0).await;
+    assert!(!proxy.json("/v1/shards").await.to_string().contains("\"web-0\""));
+}

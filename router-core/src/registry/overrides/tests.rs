@@ -110,6 +110,14 @@ fn override_expires_only_after_its_shard_has_been_gone_for_a_week() {
 
     registry.handle(ShardInput::Tick, start + RETENTION);
     assert_eq!(registry.orders(), [old("a")]);
+
+    // A replica that joins while the shard is absent must get its override.
+    let later = start + 2 * RETENTION;
+    registry
+        .handle(ShardInput::Discovered { source: "dns".into(), shards: Vec::new(), hold_down: Duration::ZERO }, later);
+    registry.handle(ShardInput::Tick, later);
+    assert!(registry.view().by_name("a").is_none());
+    assert_eq!(registry.orders_to_share(later), [old("a")]);
 }
 
 fn orders() -> impl Strategy<Value = ShardOverride> {

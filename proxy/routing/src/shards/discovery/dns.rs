@@ -74,7 +74,11 @@ pub(super) async fn run(
     loop {
         let round = tokio::time::timeout(ROUND_TIMEOUT, watcher.round(static_hosts.as_ref())).await;
         let wait = match round.unwrap_or_else(|_| Err(DiscoveryError::Timeout { query: watcher.query() })) {
-            Ok(round) => {
+            Ok(mut round) => {
+                if matches!(watcher.source.record, DnsRecord::Srv { .. }) {
+                    answer::keep_port_suffixes(&mut round.shards, &shards.borrow(), &reporter.source);
+                }
+
                 failures = if round.negative { failures.saturating_add(1) } else { 0 };
                 if !watcher.publish(round.shards, &reporter).await {
                     return;

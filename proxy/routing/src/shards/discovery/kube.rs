@@ -23,7 +23,7 @@ use k8s_openapi::api::{
 };
 use kube::{Api, Client, runtime::reflector};
 use proxy_config::KubernetesSource;
-use router_core::shard::{ShardName, ShardSpec};
+use router_core::shard::{ShardName, ShardSpec, ShardState};
 use tokio::time::{Instant, MissedTickBehavior};
 
 use self::view::View;
@@ -148,7 +148,9 @@ impl Watcher {
                     publish_at = None;
                     // Wait for all initial lists, because Services without their EndpointSlices would appear to have
                     // no addresses.
-                    let has_pods = self.source.pod_label.is_none() || is_synced(&pods);
+                    // With an outdated list of pods, the shards of new pods would appear to be gone.
+                    let has_current_pods = is_synced(&pods) && !self.failing.contains_key("pods");
+                    let has_pods = self.source.pod_label.is_none() || has_current_pods;
                     let has_all_lists = is_synced(&services) && is_synced(&slices) && has_pods;
                     if has_all_lists && !self.publish(&services.state(), &slices.state(), &pods.state()).await {
                         return WatchEnd::ReceiverDropped;
@@ -185,7 +187,12 @@ impl Watcher {
     /// Publishes the current shards if they have changed. Returns `false` if the receiver has been dropped.
     async fn publish(&mut self, services: &[Arc<Service>], slices: &[Arc<EndpointSlice>], pods: &[Arc<Pod>]) -> bool {
         let View { shards, mut problems } = view::shards(services, slices, pods, &self.source, &self.published);
-        let annotations = view::annotations(services, &self.source, &self.reporter.source);
+        let mut annotations = view::annotations(services, &self.source, &self.reporter.source);
+        if self.source.pod_label.is_some() && !annotations.barred.is_empty() {
+            // These shards are not named after their Service.
+            let withdrawn = shards.values().filter(|shard| shard.state != ShardState::Ready);
+            annotations.barred = withdrawn.map(|shard| shard.name.clone()).collect();
+        }
         (self.reporter.events)(DiscoveryEvent::Annotated(annotations));
 
         // With any other selector, an empty list is more likely a mistake than a site that is scaled to zero.

@@ -14,7 +14,10 @@ use std::{
     net::{IpAddr, SocketAddr},
 };
 
-use router_core::shard::{Labels, ShardName, ShardSpec, ShardState};
+use router_core::{
+    shard::{Labels, ShardName, ShardSpec, ShardState},
+    shard_set::ShardSet,
+};
 
 use super::super::DiscoveryError;
 
@@ -111,6 +114,19 @@ pub(super) fn srv_shards(
         });
     }
     shards
+}
+
+/// Keeps the name of a shard whose target has lost its other ports, if `source` has listed that name or pins refer to it.
+/// The target's own name could otherwise pass from one port to the next, and split its rooms.
+pub(super) fn keep_port_suffixes(shards: &mut [ShardSpec], known: &ShardSet, source: &str) {
+    for shard in shards {
+        let Some(address) = shard.addresses.first() else { continue };
+        let earlier = known.by_name(&format!("{}_{}", shard.name, address.port()));
+
+        if let Some(earlier) = earlier.filter(|it| *it.source == *source || it.addresses.is_empty()) {
+            shard.name = earlier.name.clone();
+        }
+    }
 }
 
 /// Builds the shard for an A/AAAA lookup. Returns `None` if there is no address.
