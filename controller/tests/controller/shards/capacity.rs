@@ -252,7 +252,13 @@ async fn new_login_does_not_wait_for_capacity() {
             json!(prosody).to_string().contains("JWT_APP_SECRET")
         })
         .await;
-        kit.wait_for_phase(OLD, Phase::Ready).await;
+        // The capacity that the restart frees goes to the restarted shard, or to the new one that was waiting for it.
+        kit.eventually("a shard with the login is ready", async || {
+            let all = kit.shards().list(&ListParams::default()).await.unwrap();
+            let mut statuses = all.iter().filter(|shard| shard.spec.template.jwt.is_some()).flat_map(|it| &it.status);
+            statuses.any(|status| status.phase == Some(Phase::Ready))
+        })
+        .await;
 
         if shards == 2 {
             kit.wait_for_phase(NEW, Phase::Draining).await;
