@@ -385,7 +385,7 @@ impl Router {
     /// that is below its load bound.
     #[must_use]
     pub fn candidates(&self, key: RoomKey, preference: Option<&Preference>) -> Vec<Candidate> {
-        placement::candidates(key, &self.set.load(), |shard| self.load(shard), &[], preference)
+        placement::candidates(key, &self.set.load(), self.loads_without(key), &[], preference)
     }
 
     /// Picks a shard for a request without a room: one of the most preferred ready shards, at random and in proportion
@@ -446,7 +446,7 @@ impl Router {
         avoid: &[ShardId],
         preference: Option<&Preference>,
     ) -> Option<ShardId> {
-        placement::place(key, set, |shard| self.load(shard), avoid, preference)
+        placement::place(key, set, self.loads_without(key), avoid, preference)
     }
 
     fn registry(&self) -> MutexGuard<'_, Registry> {

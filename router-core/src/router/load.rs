@@ -68,6 +68,13 @@ impl Router {
         }
     }
 
+    /// Returns the loads by which a room is placed. Its own page does not count, so that a replica which has not heard of
+    /// the page chooses the same shard.
+    pub(super) fn loads_without(&self, key: RoomKey) -> impl Fn(ShardId) -> u32 {
+        let page = self.extra_loads.opening.get(&key).map(|entry| entry.0);
+        move |shard| self.load(shard).saturating_sub(if page == Some(shard) { ROOM_LOAD } else { 0 })
+    }
+
     pub(super) fn load(&self, shard: ShardId) -> u32 {
         let extra = self.extra_loads.of(shard);
         let rooms = self.table.rooms_on(shard).saturating_add(extra.opening_rooms.load(Relaxed));

@@ -235,6 +235,6 @@ async fn shard_keeps_its_name_when_its_target_loses_the_other_port() {
     let proxy = start_proxy(&[&server], &format!("srv: {SERVICE}")).await;
 
     server.service(SERVICE, 1, &[(0, 7, 82, "web-0.web.test")]);
-    proxy.until_shard("web-0_82", "the new weight", |shard| shard["weight"] == 7.0).await;
+    proxy.until_shard("web-0_82", "the new weight", |shard| shard["weight"] == 700).await;
     assert!(!proxy.json("/v1/shards").await.to_string().contains("\"web-0\""));
 }

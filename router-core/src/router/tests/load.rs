@@ -14,6 +14,7 @@ fn pages_that_are_loaded_together_are_spread_beside_a_meeting() {
     for n in 1..=200 {
         let shard = router.preview(key(n), now, || None).unwrap();
         router.page_loaded(key(n), shard, now);
+        assert_eq!(router.preview(key(n), now, || None), Some(shard), "a room's own page does not displace it");
         on_busy += u32::from(shard == busy);
     }
     assert!((80..=110).contains(&on_busy), "{on_busy}");
