@@ -94,10 +94,9 @@ async fn every_replica_reports_a_disagreement() {
 #[ignore = "needs faketime: make test-all"]
 async fn replica_whose_clock_is_hours_off_joins_when_it_is_set() {
     for offset in ["+2h", "-2h"] {
-        let cluster = with_wrong_clock(offset).await;
+        let mut cluster = with_wrong_clock(offset).await;
         fs::write(cluster.proxy(0).file("offset"), "+0\n").unwrap();
-        until_readiness(cluster.proxy(1), "ready").await;
-        cluster.wait_for_full_mesh().await;
+        cluster.ready().await;
     }
 }
 
