@@ -111,13 +111,6 @@ impl Clock {
         move |time| Timestamp(time.0.saturating_add(ours.0).saturating_sub(wall.0))
     }
 
-    /// Returns the difference from the wall clock that [`Self::follow`] has yet to correct.
-    #[must_use]
-    pub fn offset(&self) -> Duration {
-        let now = self.now();
-        Duration::from_millis(now.0.abs_diff(self.to_wall()(now).0))
-    }
-
     /// Compares this clock with the wall clock, and runs it 25% faster or slower until they agree. Call this about once
     /// a second.
     pub fn follow(&self) {
