@@ -227,7 +227,9 @@ async fn credentials_from_prosody_reach_the_media_router_through_port_443() {
         initialise(&proxy, [&first, &second]).await;
         configure(&proxy, &[]).await;
         proxy.run(&blocks("start")).await;
-        write_configuration(&proxy, serde_saphyr::from_str(&example("roompin.yaml")).unwrap()).await;
+        // The guide adds to the file that `init` wrote, so the site keeps its room key.
+        let configuration = example("roompin.yaml") + "rooms: {key_file: room.key}\n";
+        write_configuration(&proxy, serde_saphyr::from_str(&configuration).unwrap()).await;
         let output = proxy.run(&blocks("turn")).await;
         let secret = output.lines().find_map(|line| line.strip_prefix("static-auth-secret=")).unwrap();
         for shard in [&first, &second] {
