@@ -112,7 +112,7 @@ pub struct View {
     pub members: Vec<Member>,
     /// The members and discovered peers that have no link, with the reason.
     pub unreachable: BTreeMap<SocketAddr, Outcome>,
-    /// Why the lookup of the peers may have missed a running replica.
+    /// The DNS problem that may have left a running replica out of the peer list.
     pub lookup_problem: Option<String>,
     /// Whether a message was too long to be sent.
     pub has_dropped_oversized: bool,

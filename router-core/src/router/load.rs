@@ -68,7 +68,7 @@ impl Router {
         }
     }
 
-    /// Returns the loads by which a room is placed. Its own page does not count, so that a replica which has not heard of
+    /// Returns the loads by which a room is placed. Its own page does not count, so that a replica that is unaware of
     /// the page chooses the same shard.
     pub(super) fn loads_without(&self, key: RoomKey) -> impl Fn(ShardId) -> u32 {
         let page = self.extra_loads.opening.get(&key).map(|entry| entry.0);

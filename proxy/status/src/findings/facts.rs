@@ -287,7 +287,7 @@ pub(crate) struct ReplicaFacts {
     /// The other replicas with their reports.
     pub(crate) peers: Vec<(SocketAddr, Option<PeerReport>)>,
     pub(crate) unreachable: BTreeMap<SocketAddr, Outcome>,
-    /// Why the lookup of the peers may have missed a running replica.
+    /// The DNS problem that may have left a running replica out of the peer list.
     pub(crate) lookup_problem: Option<String>,
     pub(crate) has_dropped_oversized: bool,
     pub(crate) is_joining: bool,

@@ -35,7 +35,7 @@ impl Task {
         });
         let lookup_problem = self.mesh.lookup_problem().filter(|_| self.mesh.links().is_empty());
 
-        // A process that has taken over serves with the pins that it has, whatever the lookups say.
+        // After an in-place upgrade, the process has the pins, so a failed lookup does not make it unready.
         let why = refusal.or(clock_problem).or(lookup_problem.filter(|_| self.parts.readiness.is_joining()));
         self.set_obstacle(why.filter(|_| self.cluster.state() == ReplicaState::Joining));
     }
