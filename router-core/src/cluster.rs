@@ -46,7 +46,7 @@ pub struct Node {
     pub id: ReplicaId,
     /// Address of its mesh port.
     pub address: SocketAddr,
-    /// Start time. If two replicas have the same address, the one that started later replaces the other.
+    /// Start time, by the replica's own clock.
     pub started: Timestamp,
 }
 
@@ -180,6 +180,9 @@ pub enum Output {
     Probe(ShardId),
     /// Shard changes caused by replicas' votes or by operator overrides.
     Shards(Vec<ShardEvent>),
+    /// Send the router's bindings to all replicas, because the shards have changed. They must precede the status that
+    /// follows, with which a new shard gets rooms.
+    ShareBindings,
     /// Record an event in metrics and logs.
     Event(ClusterEvent),
 }

@@ -25,6 +25,7 @@ mod simulation {
     pub(super) mod plan;
     pub(super) mod replica;
     pub(super) mod settle;
+    mod sources;
     pub(super) mod world;
 }
 
@@ -99,9 +100,8 @@ fn random_seeds_uphold_invariants() {
     assert!(failures.is_empty(), "{} seeds failed", failures.len());
     if seeds >= 1_000 {
         // Check that the scenarios exercised the situations they are designed for.
-        for what in
-            ["splits", "moves", "closed", "fallbacks", "calls ended by an order", "calls that joined a larger part"]
-        {
+        let calls = ["calls ended by an order", "calls that joined a larger part"];
+        for what in ["splits", "moves", "closed", "fallbacks", "rebindings"].into_iter().chain(calls) {
             assert!(totals.values().any(|counts| counts.contains_key(what)), "no {what}: {totals:?}");
         }
     }
@@ -109,8 +109,11 @@ fn random_seeds_uphold_invariants() {
 
 /// Seeds that always run, because they exposed a bug or were the only ones to detect a code mutation. Each is listed
 /// with the defect that it detects.
-const REGRESSION_SEEDS: [(u64, &str); 1] =
-    [(4_289, "a proposal accepted from a replica that then died was not broadcast")];
+const REGRESSION_SEEDS: [(u64, &str); 3] = [
+    (4_289, "a proposal accepted from a replica that then died was not broadcast"),
+    (5_358, "two replicas that became ready together placed a room without its previous owner"),
+    (5_796, "resolutions that a partition had delayed were taken for answers to an objection"),
+];
 
 #[test]
 fn regression_seeds_uphold_invariants() {

@@ -1,9 +1,7 @@
-//! Starts the process again if the machine's clock is set forward before it has joined the other replicas.
+//! Starts the process again if the machine's clock is set before it has joined the other replicas.
 //!
 //! The proxy's clock follows a step only gradually, and a replica with a wrong clock cannot join. One that has never been
 //! ready gets no clients from a load balancer, and any others resume as after a crash.
-//!
-//! After a step back it stays unready. The others would prefer its earlier identity, which has the later start time.
 
 use std::{os::unix::process::CommandExt, process, time::Duration};
 
@@ -21,7 +19,7 @@ pub(super) async fn restart_after_step(clock: Clock, readiness: Readiness, clust
     // A process that stops or hands over has left the cluster.
     let is_waiting = || readiness.is_joining() && cluster.is_joining();
 
-    while is_waiting() && Clock::wall().since(clock.now()) <= CLOCK_TOLERANCE {
+    while is_waiting() && Duration::from_millis(Clock::wall().0.abs_diff(clock.now().0)) <= CLOCK_TOLERANCE {
         sleep(INTERVAL).await;
     }
     if !is_waiting() {

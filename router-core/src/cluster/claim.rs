@@ -5,6 +5,9 @@
 //! rank first and second in the union of their lists, so one proposes to the other before it responds to any request.
 //! They therefore cannot send two participants to different shards, regardless of clock skew.
 //!
+//! Several replicas can become ready at once, so that the lists differ by more. For one claim timeout, such a replica is
+//! therefore passed over as the second. The previous owner then takes part in every placement.
+//!
 //! The placement is not revealed to anyone else until the second replica has responded. That replica gets the proposal
 //! even if it sent the claim. After its response two replicas know the placement, so a single crash cannot lose a
 //! placement that a client has seen: if the owner fails, the second replica broadcasts the pin.
@@ -15,7 +18,7 @@
 mod pending;
 mod response;
 
-use std::time::Duration;
+use std::{cmp::Reverse, time::Duration};
 
 pub(super) use self::pending::{ClaimOptions, Claims};
 use self::pending::{MAX_PENDING_ROOMS, MAX_WAITERS, PendingRoom, Step, Waiter, attempt_timeout, confirm_timeout};
@@ -342,9 +345,11 @@ impl Cluster {
     fn propose(&mut self, key: RoomKey, pin: Pin, now: Timestamp) {
         let ranking = self.ranking(key);
         let Some(pending) = self.claims.pending.get_mut(&key) else { return };
-        let second = ranking.into_iter().find(|replica| {
+        let candidates = ranking.into_iter().filter(|replica| {
             *replica != self.me.id && !pending.tried.contains(replica) && self.members.is_linked(*replica)
         });
+        let ready_for = |replica| now.since(self.members.changed_at(replica)).min(self.settings.claim_timeout);
+        let second = candidates.min_by_key(|replica| Reverse(ready_for(*replica)));
 
         match second {
             Some(replica) if now < pending.deadline => {

@@ -208,7 +208,7 @@ impl Cluster {
         self.gossip.reports.insert(from, shards);
 
         self.apply_overrides(orders, now);
-        let effects = self.members.status(from, state);
+        let effects = self.members.status(from, state, now);
         self.apply_member_effects(effects, now);
 
         self.count_votes(now);
@@ -244,12 +244,14 @@ impl Cluster {
     /// Sends the status and usage broadcasts that are due.
     pub(super) fn advance_gossip(&mut self, now: Timestamp) {
         let shards = self.router.shards();
-        let changed = self.gossip.next_change_report <= now && !Arc::ptr_eq(&shards, &self.gossip.reported_shards);
+        let is_unreported = !Arc::ptr_eq(&shards, &self.gossip.reported_shards);
+        let changed = self.gossip.next_change_report <= now && is_unreported;
         if changed {
             self.gossip.next_change_report = now + shards.change_interval();
         }
 
         if changed || self.gossip.next_status <= now {
+            self.out.extend(is_unreported.then_some(Output::ShareBindings));
             self.broadcast_status(now);
             self.count_votes(now);
             self.gossip.reported_shards = self.router.shards();

@@ -54,7 +54,8 @@ struct Conflict {
     census: Census,
     is_open: bool,
     /// Whether this replica has already rejected another replica's resolution because it contradicted the tunnel counts
-    /// known here. The next resolution is accepted, because its sender may know of tunnels that this replica does not.
+    /// known here. The resolution that answers this objection is accepted, because its sender may know of tunnels that
+    /// this replica does not.
     has_objected: bool,
 }
 
@@ -130,10 +131,13 @@ impl Cluster {
             let Some(conflict) = self.conflicts.open(key).filter(|_| pin.shard == settled.shard) else { continue };
             let is_doubtful = !was_counted || self.larger_part(key, &pin).is_some();
 
-            if is_doubtful && !conflict.has_objected && self.has_call_elsewhere(key, shard) {
-                self.start_conflict(key, now);
-            } else {
+            // A new tally takes time, so an earlier resolution was sent before the objection, as during a partition.
+            let answers_objection = conflict.has_objected && now.since(conflict.started_at) >= TALLY_DELAY;
+
+            if !is_doubtful || answers_objection || !self.has_call_elsewhere(key, shard) {
                 self.finish_conflict(key, now);
+            } else if !conflict.has_objected {
+                self.start_conflict(key, now);
             }
         }
     }

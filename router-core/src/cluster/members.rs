@@ -37,7 +37,7 @@ const DOWN_MEMBER_TTL: Duration = Duration::from_mins(5);
 /// Minimum interval between connection attempts to one address.
 const DIAL_INTERVAL: Duration = Duration::from_secs(1);
 /// Minimum interval between identity renewals, by which a replica rejoins after it was declared down. Without this
-/// limit, two replicas with the same address would keep displacing each other and flood the network.
+/// limit, a replica that is declared down again and again would flood the network.
 const RENEW_INTERVAL: Duration = Duration::from_secs(1);
 /// Interval at which this replica repeats its announcement to a connected replica that is not a member yet. It is
 /// repeated because a full send queue may have dropped the first one.
@@ -78,8 +78,9 @@ pub(super) struct Members {
     round_trips: RoundTrips,
     token: TimerToken,
     links: BTreeMap<ReplicaId, Node>,
-    /// The latest lifecycle state reported by each replica that is connected or live.
-    states: BTreeMap<ReplicaId, ReplicaState>,
+    /// The latest lifecycle state reported by each replica that is connected or live, and the time at which it changed.
+    /// That time is 0 for a replica's first report.
+    states: BTreeMap<ReplicaId, (ReplicaState, Timestamp)>,
     live: BTreeMap<ReplicaId, Node>,
     /// Replicas that sent `Goodbye`, with the time of receipt.
     departed: BTreeMap<ReplicaId, Timestamp>,
@@ -136,6 +137,7 @@ impl Members {
         }
 
         self.links.insert(node.id, node);
+        self.replace_predecessors(node);
         if let Some(member) = self.known(node.id).filter(|member| member.state() == State::Suspect) {
             // Send the suspicion to the member again. It can refute the suspicion only if it learns of it, and the
             // original message may have been lost with the previous connection.
@@ -182,8 +184,10 @@ impl Members {
     }
 
     /// Records the state that a replica reported.
-    pub(super) fn status(&mut self, from: ReplicaId, state: ReplicaState) -> Vec<MemberEffect> {
-        if self.links.contains_key(&from) && self.states.insert(from, state) != Some(state) {
+    pub(super) fn status(&mut self, from: ReplicaId, state: ReplicaState, now: Timestamp) -> Vec<MemberEffect> {
+        let before = self.states.get(&from).map(|(state, _)| *state);
+        if self.links.contains_key(&from) && before != Some(state) {
+            self.states.insert(from, (state, before.map_or(Timestamp(0), |_| now)));
             self.out.push(MemberEffect::State(from, state));
         }
         std::mem::take(&mut self.out)

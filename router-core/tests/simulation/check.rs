@@ -8,9 +8,12 @@
 //!
 //! `settle.rs` has the checks that run after recovery from faults.
 
-use std::collections::BTreeSet;
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    net::SocketAddr,
+};
 
-use router_core::{preference::Preference, shard::ShardState};
+use router_core::{preference::Preference, room::RoomKey, shard::ShardState};
 
 use super::{
     clients::key,
@@ -41,6 +44,10 @@ pub(crate) struct Check {
     pub(crate) broken: bool,
     /// The rooms that an operator has moved, each with its new shard, or with `None` if it was unpinned.
     pub(crate) orders: BTreeSet<(usize, Option<usize>)>,
+    /// The server that each room's requests have reached.
+    pub(crate) servers: BTreeMap<usize, SocketAddr>,
+    /// The rooms that a replica has reported as split.
+    pub(crate) contested: BTreeSet<RoomKey>,
 }
 
 impl Check {
@@ -51,6 +58,8 @@ impl Check {
             sides: Vec::new(),
             broken: false,
             orders: BTreeSet::new(),
+            servers: BTreeMap::new(),
+            contested: BTreeSet::new(),
         }
     }
 
@@ -106,7 +115,7 @@ impl World {
     /// Checks that a new room's shard satisfies the preference of one of its requests, whichever replica placed it.
     fn check_preferences(&mut self, room: usize, shard: usize) {
         let shards_fail = matches!(self.plan.class, Class::Shards | Class::Chaos | Class::Calls | Class::Load);
-        if !self.plan.has_preferences() || shards_fail {
+        if !self.plan.has_preferences() || shards_fail || self.plan.class == Class::Sources {
             return;
         }
         let all = 0..self.plan.shards;

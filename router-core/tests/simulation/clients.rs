@@ -137,6 +137,7 @@ impl World {
         let number = self.shard_at(slot, shard);
         self.count("responses");
         self.check_response(slot, client, number);
+        self.check_server(slot, self.clients.room_of(client), shard);
         if self.fails_health_check(self.replicas[slot].host, number) {
             return self.reconnect(client, 300 * MS..800 * MS);
         }

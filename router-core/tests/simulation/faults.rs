@@ -17,6 +17,8 @@ pub(crate) enum Fault {
     Start { host: Host, restored: bool },
     // Until the given time, a process that starts on the host cannot look up its peers.
     LookupsFail { host: Host, until: Micros },
+    // One of two sources that list the same name responds to the host for the first time.
+    SourceResponds { host: Host, source: usize },
     // Kills the process. With `silent`, the host fails too, so its connections are not reset.
     Crash { host: Host, silent: bool },
     // Starts draining, as SIGTERM does.
@@ -67,6 +69,7 @@ impl World {
                 }
             }
             Fault::LookupsFail { host, until } => _ = self.net.lookups_fail_until.insert(host, until),
+            Fault::SourceResponds { host, source } => self.source_responds(host, source),
             Fault::Crash { host, silent } => self.crash(host, silent),
             Fault::Leave { host } => {
                 if let Some(slot) = self.hosts[host] {
@@ -221,7 +224,7 @@ impl World {
     }
 
     /// Schedules three health checks, which is enough to change the shard's state.
-    fn probe_soon(&mut self, host: Host, shard: usize) {
+    pub(crate) fn probe_soon(&mut self, host: Host, shard: usize) {
         let first = self.rng.random_range(0..300 * MS);
         for n in 0..3 {
             self.after(first + n * 300 * MS, Event::Probe { host, shard });

@@ -108,6 +108,8 @@ impl World {
         link.up[end] = true;
         let (slot, peer) = (link.ends[end], link.ends[1 - end]);
         let node = self.replicas[peer].node;
+        self.report_bindings(slot);
+        self.report_bindings(peer);
         self.input(slot, Input::LinkUp(node));
         self.links_changed();
     }

@@ -39,6 +39,8 @@ pub(crate) enum Class {
     Expiry,
     /// Replicas start in any order while their lookups of each other fail.
     Lookups,
+    /// Two sources list one name, and respond to each replica in any order.
+    Sources,
     /// Shards are slow, or a large room makes them slow. `load.rs` builds these scenarios.
     Load,
     /// Jicofo or the bridges fail. `meetings.rs` builds these scenarios.
@@ -127,7 +129,8 @@ impl Plan {
             13..=14 => Class::Shards,
             15..=16 => Class::Heal,
             17 => Class::Chaos,
-            18 => Class::Full,
+            18 if seed % 40 == 18 => Class::Full,
+            18 => Class::Sources,
             _ if seed % 40 == 19 => Class::Expiry,
             _ => Class::Lookups,
         };
@@ -158,6 +161,7 @@ impl Plan {
             Class::Calls => generator.calls(),
             Class::Expiry => generator.expiry(),
             Class::Lookups => generator.lookups(),
+            Class::Sources => generator.sources(),
         }
         generator.plan
     }

@@ -11,7 +11,7 @@ use rand::RngExt;
 use router_core::{
     cluster::{ClaimOutcome, Cluster, ClusterEvent, ClusterSettings, Input, Node, Output, ReplicaId, message::Message},
     pin::{DeciderId, Pin},
-    registry::{ProbeKind, RegistrySettings, ShardInput},
+    registry::{Bindings, ProbeKind, RegistrySettings, ShardInput},
     room::RoomKey,
     router::{Outcome, Router, RouterSettings},
     shard::{Labels, ShardId, ShardName, ShardSpec, ShardState},
@@ -39,6 +39,9 @@ pub(crate) struct Replica {
     pub(crate) tickets: u64,
     /// Waiting clients, by ticket.
     pub(crate) waiting: BTreeMap<u64, usize>,
+    /// The last bindings that each peer has reported.
+    pub(crate) peer_bindings: BTreeMap<Slot, Bindings>,
+    pub(crate) failing_sources: usize,
 }
 
 /// The actual state of a shard, regardless of what the replicas believe.
@@ -118,9 +121,12 @@ impl World {
             bytes: [0; 2],
             tickets: 0,
             waiting: BTreeMap::new(),
+            peer_bindings: BTreeMap::new(),
+            failing_sources: 0,
         });
         self.slots.insert(id, slot);
         self.hosts[host] = Some(slot);
+        self.configure_sources(slot);
         self.discover(host, HOLD_DOWN);
         for shard in 0..self.plan.shards {
             self.probe(host, shard);
@@ -162,6 +168,9 @@ impl World {
 
     /// Advances a replica's hold-downs, and passes its tunnel counts to its state machine.
     pub(crate) fn report_shards(&mut self, slot: Slot) {
+        if self.replicas[slot].failing_sources > 0 {
+            self.replicas[slot].router.await_discovery(self.clock(slot));
+        }
         let events = self.replicas[slot].router.handle(ShardInput::Tick, self.clock(slot));
         if !events.is_empty() {
             trace!(self, "replica {slot}: {events:?}");
@@ -172,6 +181,7 @@ impl World {
         };
         let tunnels = (0..self.plan.shards).map(|shard| (shard_name(shard), count(shard))).collect();
         self.input(slot, Input::Tunnels(tunnels));
+        self.report_bindings(slot);
 
         let Replica { router, cluster, .. } = &self.replicas[slot];
         let totals = cluster.tunnels_by_shard();
@@ -270,6 +280,7 @@ impl World {
             Output::Probe(shard) => {
                 self.fail(&format!("replica {slot} requested a check of {shard:?} without a failure report"));
             }
+            Output::ShareBindings => self.report_bindings(slot),
             Output::Event(event) => self.on_cluster_event(slot, &event),
         }
     }
@@ -285,7 +296,10 @@ impl World {
                 }
             }
             ClusterEvent::Unconfirmed => self.count("unconfirmed"),
-            ClusterEvent::Conflict { .. } => self.count("conflicts"),
+            ClusterEvent::Conflict { key } => {
+                self.count("conflicts");
+                self.check.contested.insert(*key);
+            }
             ClusterEvent::MemberDown(node) => {
                 let of = self.slots[&node.id];
                 self.downs.push((self.now, slot, of));

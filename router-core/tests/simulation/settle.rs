@@ -100,6 +100,15 @@ impl World {
         }
     }
 
+    /// Checks that a replica has reported each room whose calls were on several shards when the network recovered.
+    fn check_splits_were_reported(&mut self) {
+        let is_reported = |room| self.check.contested.contains(&key(self.plan.seed, room));
+        let mut rooms = self.check.sides.iter().enumerate();
+        if let Some((room, sides)) = rooms.find(|(room, sides)| sides.len() > 1 && !is_reported(*room)) {
+            self.fail(&format!("no replica has reported that room {room} had the tunnels {sides:?}"));
+        }
+    }
+
     pub(crate) fn check_tunnel_shards(&mut self) {
         for room in 0..self.plan.rooms {
             let shards: BTreeSet<_> = self.clients.tunnels(room).map(|(_, _, shard)| shard).collect();
@@ -121,10 +130,14 @@ impl World {
         if matches!(self.plan.class, Class::Calm | Class::Churn | Class::Links | Class::Shards | Class::Chaos) {
             self.check_agreement();
         }
-        if matches!(self.plan.class, Class::Calls | Class::Lookups) {
+        if matches!(self.plan.class, Class::Calls | Class::Lookups | Class::Sources) {
             self.check_agreement();
             self.check_everybody_is_connected();
         }
+        if self.plan.class == Class::Sources {
+            self.check_conflict_is_reported();
+        }
+        self.check_splits_were_reported();
         self.check_tunnel_shards();
         self.check_tunnel_counts();
         if self.check.healing {

@@ -280,6 +280,7 @@ impl Task {
             }
             Output::Probe(shard) => self.parts.failure_reports.report(shard),
             Output::Shards(events) => self.parts.updates.publish(&events),
+            Output::ShareBindings => self.send_report(),
             Output::Event(event) => self.event(&event),
         }
     }

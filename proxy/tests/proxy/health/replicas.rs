@@ -92,10 +92,12 @@ async fn every_replica_reports_a_disagreement() {
 
 #[tokio::test]
 #[ignore = "needs faketime: make test-all"]
-async fn replica_whose_clock_is_hours_behind_joins_when_it_is_set() {
-    let mut cluster = with_wrong_clock("-2h").await;
-    fs::write(cluster.proxy(0).file("offset"), "+0\n").unwrap();
-    cluster.ready().await;
+async fn replica_whose_clock_is_hours_off_joins_when_it_is_set() {
+    for offset in ["-2h", "+2h"] {
+        let mut cluster = with_wrong_clock(offset).await;
+        fs::write(cluster.proxy(0).file("offset"), "+0\n").unwrap();
+        cluster.ready().await;
+    }
 }
 
 #[tokio::test]

@@ -25,15 +25,11 @@ impl Identity {
     pub(super) fn first(node: Node) -> Self {
         Self { node, generation: 0 }
     }
-
-    /// Returns the key that orders identities with the same address. The greater one is newer.
-    fn precedence(&self) -> (Timestamp, ReplicaId, u16) {
-        (self.node.started, self.node.id, self.generation)
-    }
 }
 
 impl foca::Identity for Identity {
-    type Addr = SocketAddr;
+    /// A member is a process, and not an address. Only clocks could order two processes at one address.
+    type Addr = ReplicaId;
 
     /// Returns `None`, so that foca never renews the identity by itself. [`super::Members`] does that instead, because
     /// renewals are rate-limited and this method has no clock.
@@ -41,12 +37,12 @@ impl foca::Identity for Identity {
         None
     }
 
-    fn addr(&self) -> SocketAddr {
-        self.node.address
+    fn addr(&self) -> ReplicaId {
+        self.node.id
     }
 
     fn win_addr_conflict(&self, adversary: &Self) -> bool {
-        self.precedence() > adversary.precedence()
+        self.generation > adversary.generation
     }
 }
 

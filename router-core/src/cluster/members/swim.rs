@@ -1,14 +1,14 @@
 //! Adapter between [`Members`] and foca: validates its input and processes its output.
 
 use std::{
-    collections::{BTreeMap, btree_map::Entry},
+    collections::btree_map::Entry,
     net::SocketAddr,
     num::{NonZeroU8, NonZeroUsize},
     time::Duration,
 };
 
 use bytes::{Buf, BufMut};
-use foca::{Codec as _, Config, Header, Identity as _, Member, PeriodicParams, State, Timer};
+use foca::{Codec as _, Config, Header, Member, PeriodicParams, State, Timer};
 
 use super::{
     DIAL_INTERVAL, DOWN_MEMBER_TTL, MAX_DATAGRAM, MAX_KNOWN_MEMBERS, MemberEffect, Members, RENEW_INTERVAL,
@@ -48,11 +48,24 @@ pub(super) fn config() -> Config {
 }
 
 impl Members {
-    /// Returns foca's record of a replica. If there are several, at different addresses, prefers the latest that is not
-    /// down.
+    /// Returns foca's record of a replica.
     pub(super) fn known(&self, id: ReplicaId) -> Option<Member<Identity>> {
-        let same = self.foca.iter_membership_state().filter(|member| member.id().node.id == id);
-        same.max_by_key(|member| (member.state() != State::Down, member.id().generation)).cloned()
+        self.foca.iter_membership_state().find(|member| member.id().node.id == id).cloned()
+    }
+
+    /// Declares the disconnected member at the address of a new process down. Earlier ones are forgotten, so that
+    /// frequent restarts cannot fill the list of members.
+    pub(super) fn replace_predecessors(&mut self, successor: Node) {
+        let is_replaced = |node: Node| node.address == successor.address && !self.links.contains_key(&node.id);
+        let replaced = self.foca.iter_membership_state().filter(|member| is_replaced(member.id().node));
+
+        for member in replaced.cloned().collect::<Vec<_>>() {
+            if member.state() == State::Down {
+                self.with_foca(|foca, runtime| foca.handle_timer(Timer::RemoveDown(*member.id()), runtime));
+            } else {
+                self.apply(Member::down(*member.id()));
+            }
+        }
     }
 
     /// Returns whether a datagram is well-formed, names `from` as its sender, and stays within the member limit.
@@ -62,7 +75,7 @@ impl Members {
         }
         let Ok(header) = Codec.decode_header(&mut bytes) else { return false };
 
-        let known = |identity: &Identity| self.foca.iter_membership_state().any(|m| m.id().addr() == identity.addr());
+        let known = |identity: &Identity| self.known(identity.node.id).is_some();
         let mut member_count = self.foca.iter_membership_state().len() + usize::from(!known(&header.src));
         if bytes.remaining() >= 2 {
             for _ in 0..bytes.get_u16() {
@@ -179,21 +192,8 @@ impl Members {
 
     /// Rebuilds the set of live members and emits `Up` and `Down` for the changes.
     fn refresh_live(&mut self) {
-        let mut live: BTreeMap<ReplicaId, Identity> = BTreeMap::new();
-        for member in self.foca.iter_members() {
-            let identity = *member.id();
-            let id = identity.node.id;
-            if id == self.me.id || self.departed.contains_key(&id) {
-                continue;
-            }
-            // A replica that changed its address is listed twice for a while.
-            let current = live.entry(id).or_insert(identity);
-            if identity.win_addr_conflict(current) {
-                *current = identity;
-            }
-        }
-
-        let live: BTreeMap<_, _> = live.into_iter().map(|(id, identity)| (id, identity.node)).collect();
+        let nodes = self.foca.iter_members().map(|member| member.id().node);
+        let live = nodes.filter(|node| !self.departed.contains_key(&node.id)).map(|node| (node.id, node)).collect();
         let before = std::mem::replace(&mut self.live, live);
 
         for (id, node) in &before {

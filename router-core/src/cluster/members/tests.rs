@@ -180,7 +180,7 @@ fn goodbye_is_permanent() {
     assert_eq!(b.tick(at(60)), []);
     assert_eq!(b.link_up(node(3), at(60)), []);
     assert_eq!(
-        a.status(ReplicaId(2), ReplicaState::Draining),
+        a.status(ReplicaId(2), ReplicaState::Draining, at(5)),
         [MemberEffect::State(ReplicaId(2), ReplicaState::Draining)]
     );
 
@@ -226,9 +226,9 @@ fn member_states_follow_status_reports() {
     a.set_state(ReplicaState::Ready);
     assert_eq!(a.ready().collect::<Vec<_>>(), [ReplicaId(1)]);
     let ready = ReplicaState::Ready;
-    assert_eq!(a.status(ReplicaId(2), ready), [MemberEffect::State(ReplicaId(2), ready)]);
-    assert_eq!(a.status(ReplicaId(2), ready), []);
-    assert_eq!(a.status(ReplicaId(3), ready), [], "no connection");
+    assert_eq!(a.status(ReplicaId(2), ready, at(5)), [MemberEffect::State(ReplicaId(2), ready)]);
+    assert_eq!(a.status(ReplicaId(2), ready, at(5)), []);
+    assert_eq!(a.status(ReplicaId(3), ready, at(5)), [], "no connection");
     assert_eq!(a.ready().collect::<Vec<_>>(), [ReplicaId(1), ReplicaId(2)]);
     assert!(a.is_ready(ReplicaId(1)) && a.is_ready(ReplicaId(2)) && !a.is_ready(ReplicaId(3)));
     // The state is kept while the replica is disconnected but live, and forgotten once it is down.
@@ -255,9 +255,23 @@ fn suspicion_is_gossiped_immediately() {
     assert!(effects.contains(&MemberEffect::Dial(node(2).address)), "{effects:?}");
 }
 
-/// If two processes have the same address, the older one keeps renewing its identity, but at a limited rate.
 #[test]
-fn address_conflict_does_not_flood_network() {
+fn restarted_replica_replaces_its_predecessor_whatever_its_clock_shows() {
+    let (mut a, mut b) = connected_pair();
+    for n in 1..=2 * MAX_KNOWN_MEMBERS as u64 {
+        a.link_down(b.me.id, at(n));
+        let restarted = Node { id: ReplicaId(100 + n), started: Timestamp(n % 3), ..node(2) };
+        b = Members::new(restarted, n, at(n));
+        b.link_up(node(1), at(n));
+        let effects = a.link_up(restarted, at(n));
+        exchange_datagrams(&mut a, &mut b, effects, at(n));
+
+        assert_eq!(a.live().map(|(node, _)| node).collect::<Vec<_>>(), [node(1), restarted]);
+    }
+}
+
+#[test]
+fn replica_that_is_declared_down_repeatedly_does_not_flood_network() {
     let mut a = members(1);
     let (same, other) = (node(1).address, node(3));
     a.link_up(other, at(0));

@@ -1,7 +1,10 @@
 //! Accessors of [`Members`].
 
 use super::Members;
-use crate::cluster::{Node, ReplicaId, ReplicaState};
+use crate::{
+    cluster::{Node, ReplicaId, ReplicaState},
+    time::Timestamp,
+};
 
 impl Members {
     /// Returns the live replicas, starting with this one.
@@ -49,6 +52,11 @@ impl Members {
     }
 
     pub(super) fn state_of(&self, id: ReplicaId) -> ReplicaState {
-        self.states.get(&id).copied().unwrap_or(ReplicaState::Joining)
+        self.states.get(&id).map_or(ReplicaState::Joining, |(state, _)| *state)
+    }
+
+    /// Returns the time at which another replica was seen to change its state, or 0 if it was not.
+    pub(in crate::cluster) fn changed_at(&self, id: ReplicaId) -> Timestamp {
+        self.states.get(&id).map_or(Timestamp(0), |(_, at)| *at)
     }
 }
