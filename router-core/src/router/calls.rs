@@ -62,6 +62,12 @@ fn all_shards(key: RoomKey) -> RangeInclusive<(RoomKey, ShardId)> {
     (key, ShardId(0))..=(key, ShardId(u16::MAX))
 }
 
+/// Counts a room's BOSH clients. Those with an unknown session ID count as one, and only if there is no other.
+fn count_sessions(clients: &BTreeMap<Option<u64>, Timestamp>) -> u32 {
+    let sessions = clients.len() - usize::from(clients.contains_key(&None));
+    sessions.max(1).try_into().unwrap_or(u32::MAX)
+}
+
 impl Calls {
     pub(super) fn new(by_shard: References) -> Self {
         Self { by_shard, ..Self::default() }
@@ -145,6 +151,15 @@ impl Calls {
         self.bosh_clients = self.bosh.values().map(BTreeMap::len).sum();
     }
 
+    /// Returns the number of local BOSH clients on each shard.
+    pub(super) fn bosh_clients_by_shard(&self) -> BTreeMap<ShardId, u32> {
+        let mut counts = BTreeMap::new();
+        for ((_, shard), clients) in &self.bosh {
+            *counts.entry(*shard).or_default() += count_sessions(clients);
+        }
+        counts
+    }
+
     /// Returns the number of local participants for each room and shard in a range. A room and shard appear twice if
     /// they have both tunnels and BOSH clients.
     fn participants(
@@ -152,10 +167,7 @@ impl Calls {
         rooms: impl RangeBounds<(RoomKey, ShardId)> + Clone,
     ) -> impl Iterator<Item = ((RoomKey, ShardId), u32)> {
         let tunnels = self.tunnels.range(rooms.clone()).map(|(room, tunnels)| (*room, tunnels.open));
-        let bosh = self.bosh.range(rooms).map(|(room, clients)| {
-            let sessions = clients.len() - usize::from(clients.contains_key(&None));
-            (*room, sessions.max(1).try_into().unwrap_or(u32::MAX))
-        });
+        let bosh = self.bosh.range(rooms).map(|(room, clients)| (*room, count_sessions(clients)));
 
         tunnels.chain(bosh).filter(|(room, count)| *count > 0 && !self.failed.contains_key(room))
     }

@@ -53,8 +53,9 @@ impl ExtraLoads {
 }
 
 impl Router {
-    /// Updates the loads from each shard's `participants` on all replicas. Call this about once a second.
-    pub fn count_participants(&self, participants: impl Fn(&Shard) -> u32, now: Timestamp) {
+    /// Updates the loads from each shard's `tunnels` on all replicas, and from this replica's BOSH clients. Call this
+    /// about once a second.
+    pub fn count_participants(&self, tunnels: impl Fn(&Shard) -> u32, now: Timestamp) {
         let loads = &self.extra_loads;
         loads.opening.retain(|_, (shard, at)| {
             let is_recent = now < *at + OPENING_TIME;
@@ -62,9 +63,11 @@ impl Router {
             is_recent
         });
 
+        let bosh = self.calls.lock().bosh_clients_by_shard();
         for shard in self.set.load().iter() {
+            let participants = tunnels(shard).saturating_add(bosh.get(&shard.id).copied().unwrap_or(0));
             let minimum = self.table.rooms_on(shard.id).saturating_mul(ROOM_LOAD);
-            loads.of(shard.id).participants.store(participants(shard).saturating_sub(minimum), Relaxed);
+            loads.of(shard.id).participants.store(participants.saturating_sub(minimum), Relaxed);
         }
     }
 

@@ -30,3 +30,16 @@ fn pages_that_are_loaded_together_are_spread_beside_a_meeting() {
     count(now + Duration::from_secs(60));
     assert!(total() <= 33, "pages whose rooms have not opened no longer count");
 }
+
+#[test]
+fn bosh_clients_count_as_participants() {
+    let fixture = Fixture::new(&["a", "b"]);
+    let (router, now) = (&fixture.router, fixture.now);
+    let busy = fixture.decide(0).shard;
+    for session in 0..40 {
+        router.bosh_responded(key(0), busy, Some(session), now);
+    }
+
+    router.count_participants(|shard| if shard.id == busy { 2 } else { 0 }, now);
+    assert_eq!(router.load(busy), 42);
+}
