@@ -23,7 +23,7 @@ use k8s_openapi::api::{
 };
 use kube::{Api, Client, runtime::reflector};
 use proxy_config::KubernetesSource;
-use router_core::shard::{ShardName, ShardSpec, ShardState};
+use router_core::shard::{ShardName, ShardSpec};
 use tokio::time::{Instant, MissedTickBehavior};
 
 use self::view::View;
@@ -187,12 +187,7 @@ impl Watcher {
     /// Publishes the current shards if they have changed. Returns `false` if the receiver has been dropped.
     async fn publish(&mut self, services: &[Arc<Service>], slices: &[Arc<EndpointSlice>], pods: &[Arc<Pod>]) -> bool {
         let View { shards, mut problems } = view::shards(services, slices, pods, &self.source, &self.published);
-        let mut annotations = view::annotations(services, &self.source, &self.reporter.source);
-        if self.source.pod_label.is_some() && !annotations.barred.is_empty() {
-            // These shards are not named after their Service.
-            let withdrawn = shards.values().filter(|shard| shard.state != ShardState::Ready);
-            annotations.barred = withdrawn.map(|shard| shard.name.clone()).collect();
-        }
+        let annotations = view::annotations(services, &shards, &self.source, &self.reporter.source);
         (self.reporter.events)(DiscoveryEvent::Annotated(annotations));
 
         // With any other selector, an empty list is more likely a mistake than a site that is scaled to zero.

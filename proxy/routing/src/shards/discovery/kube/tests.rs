@@ -55,13 +55,13 @@ const ROLE: &str = r#"{"kind": "Role", "rules": [
 
 impl Fixture {
     async fn start() -> Self {
-        Self::with(ROLE).await
+        Self::with(ROLE, source()).await
     }
 
-    async fn with(role: &str) -> Self {
+    async fn with(role: &str, source: KubernetesSource) -> Self {
         let cluster = Cluster::start(0).await;
         cluster.grant(role).await;
-        let source = KubernetesSource { namespace: Some(cluster.namespace().to_owned()), ..source() };
+        let source = KubernetesSource { namespace: Some(cluster.namespace().to_owned()), ..source };
         let (sender, mut inputs) = mpsc::channel(64);
         let published = Arc::new(Mutex::new(Vec::new()));
         let list = published.clone();
@@ -270,11 +270,14 @@ async fn watches_recover_from_410_disconnects_and_hangs() {
 #[tokio::test(start_paused = true)]
 #[ignore = "needs a Kubernetes API server: make test-all"]
 async fn missing_rbac_permission_is_reported() {
-    let fixture = Fixture::with(&ROLE.replace("endpointslices", "others")).await;
-    fixture.add("x-0", "ready", &["10.9.0.1"]).await;
-    tokio::time::sleep(Duration::from_secs(30)).await;
-    assert_eq!((fixture.lists(), fixture.success_count()), (0, 0), "an incomplete view must not be published");
-    assert!(fixture.failures().contains(&"response"), "{:?}", fixture.failures());
+    let by_pod = KubernetesSource { pod_label: Some("shard".into()), ..source() };
+    for (role, source) in [(ROLE.replace("endpointslices", "others"), source()), (ROLE.to_owned(), by_pod)] {
+        let fixture = Fixture::with(&role, source).await;
+        fixture.add("x-0", "ready", &["10.9.0.1"]).await;
+        tokio::time::sleep(Duration::from_secs(30)).await;
+        assert_eq!((fixture.lists(), fixture.success_count()), (0, 0), "an incomplete view must not be published");
+        assert!(fixture.failures().contains(&"response"), "{:?}", fixture.failures());
+    }
 }
 
 #[tokio::test]

@@ -127,7 +127,12 @@ fn group_by_pod<'a>(
     groups
 }
 
-pub(super) fn annotations(services: &[Arc<Service>], source: &KubernetesSource, source_name: &Arc<str>) -> Annotations {
+pub(super) fn annotations(
+    services: &[Arc<Service>],
+    shards: &BTreeMap<ShardName, ShardSpec>,
+    source: &KubernetesSource,
+    source_name: &Arc<str>,
+) -> Annotations {
     let mut found = Annotations { source: Arc::clone(source_name), ..Annotations::default() };
 
     for service in services {
@@ -143,6 +148,12 @@ pub(super) fn annotations(services: &[Arc<Service>], source: &KubernetesSource, 
         if !is_ready && service.annotations().get(LAST_RESORT).is_none_or(|value| value != "true") {
             found.barred.insert(name);
         }
+    }
+
+    if source.pod_label.is_some() && !found.barred.is_empty() {
+        // These shards are not named after their Service.
+        let withdrawn = shards.values().filter(|shard| shard.state != ShardState::Ready);
+        found.barred = withdrawn.map(|shard| shard.name.clone()).collect();
     }
     found
 }

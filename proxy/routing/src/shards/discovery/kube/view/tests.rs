@@ -188,7 +188,7 @@ fn creation_time_comes_from_a_valid_annotation() {
     let services = [annotated("a", "1800000000"), annotated("b", "yesterday"), service("c", &json!({}))];
 
     assert_eq!(
-        annotations(&services, &source(), &"test".into()).created,
+        annotations(&services, &BTreeMap::new(), &source(), &"test".into()).created,
         [(ShardName::new("a").unwrap(), Timestamp(1_800_000_000_000))]
     );
 }
@@ -199,7 +199,10 @@ fn draining_shard_is_a_last_resort_only_with_the_annotation() {
         .map(|(name, state)| service(name, &labelled(name, state)));
     Arc::make_mut(&mut services[2]).annotations_mut().insert(LAST_RESORT.into(), "true".into());
 
-    assert_eq!(annotations(&services, &source(), &"test".into()).barred, [ShardName::new("b").unwrap()].into());
+    assert_eq!(
+        annotations(&services, &BTreeMap::new(), &source(), &"test".into()).barred,
+        [ShardName::new("b").unwrap()].into()
+    );
 }
 
 #[test]
@@ -219,6 +222,11 @@ fn pod_label_divides_a_service_into_shards_that_keep_their_names() {
 
     let rolled = view(json!([endpoint("10.0.0.1", "deleted", false), endpoint("10.0.0.3", "new", true)]));
     assert_eq!((describe(&rolled), kinds(&rolled)), (vec!["0 ready 10.0.0.3:8000".to_owned()], vec![]));
+
+    let draining = [service("web", &json!({"apps.jit.si/shard-state": "draining"}))];
+    let slices = [slice("web", &json!([endpoint("10.0.0.2", "other", true)]))];
+    let found = shards(&draining, &slices, &pods, &source, &BTreeMap::new()).shards;
+    assert_eq!(annotations(&draining, &found, &source, &"test".into()).barred, [ShardName::new("1").unwrap()].into());
 
     let unlabelled = view(json!([endpoint("10.0.0.4", "stray", true)]));
     assert_eq!(unlabelled.problems[0].to_string(), "pod stray has no label shard");
