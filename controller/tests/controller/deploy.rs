@@ -425,6 +425,33 @@ async fn helm_upgrade_keeps_the_room_key_with_which_the_site_runs() {
     assert!(error.contains("have the room key of proxy.existingSecret"), "{error}");
 }
 
+#[tokio::test]
+async fn only_proxy_of_the_chart_surges_and_keeps_its_workload_and_key_when_replicas_are_added() {
+    let cluster = ControlPlane::start(&[]);
+    let client = cluster.client().await;
+    let store = async |object: &Value| apply(&client, object, "jitsi", ApplyMode::Persist).await.unwrap();
+    let render = |replicas: u32| {
+        let case = Case {
+            case: "proxy",
+            name: "front",
+            values: json!({"proxy": {"enabled": true, "replicas": replicas}, "controller": {"enabled": false}}),
+        };
+        helm_in(&[case], Some(cluster.kubeconfig())).objects("proxy")
+    };
+    store(&json!({"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": "jitsi"}})).await;
+
+    let one = render(1);
+    let deployment = of_kind(&one, "Deployment")[0];
+    assert_eq!(deployment["spec"]["strategy"]["rollingUpdate"], json!({"maxSurge": 1, "maxUnavailable": 0}));
+    for object in of_kind(&one, "Secret").into_iter().chain([deployment]) {
+        store(object).await;
+    }
+
+    let three = render(3);
+    assert!(of_kind(&three, "StatefulSet").is_empty());
+    assert_eq!(of_kind(&three, "Deployment")[0]["spec"]["template"], deployment["spec"]["template"]);
+}
+
 #[test]
 fn proxy_parses_config_rendered_by_helm() {
     let directory = tempfile::tempdir().unwrap();

@@ -2,6 +2,7 @@
 //! shared.
 
 pub(crate) mod capture;
+mod one_proxy;
 
 use std::{env, path::PathBuf};
 

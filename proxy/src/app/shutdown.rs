@@ -129,22 +129,27 @@ impl GracefulShutdown {
         }
     }
 
-    /// Keeps serving until no download or upload is in progress, for at most `limit`. A proxy without other replicas
-    /// does this before it closes its ports, because its clients cannot reconnect elsewhere.
-    async fn finish_transfers(&self, limit: Duration) {
-        let end = Instant::now() + limit;
-        while self.shared.budgets.has_transfers() && Instant::now() < end {
-            tokio::time::sleep(POLL_INTERVAL).await;
-        }
+    /// Returns whether this replica carries calls, and no other is ready. A replica that replaces it needs its pins.
+    fn awaits_successor(&self) -> bool {
+        let routing = &self.shared.routing;
+        let is_last = routing.cluster.as_ref().is_some_and(|cluster| !cluster.view().has_ready_peer());
+        is_last && routing.router.shards().iter().any(|shard| routing.router.has_calls_on(shard.id))
     }
 
     async fn close_connections(&mut self, delay: Duration, window: Duration, is_single: bool) {
         tokio::time::sleep(delay).await;
+
+        // Clients that cannot reconnect elsewhere are served for as long as possible.
+        let deadline = Instant::now() + window;
+        let is_needed = || if is_single { self.shared.budgets.has_transfers() } else { self.awaits_successor() };
+        while is_needed() && Instant::now() < deadline {
+            tokio::time::sleep(POLL_INTERVAL).await;
+        }
+
         let (window, grace) = if is_single {
-            self.finish_transfers(window).await;
             (Duration::ZERO, RESTART_GRACE_TIMEOUT)
         } else {
-            (window, GRACE_TIMEOUT)
+            (deadline.saturating_duration_since(Instant::now()), GRACE_TIMEOUT)
         };
 
         self.close.send_replace(true);

@@ -6,6 +6,7 @@ mod outside;
 mod pads;
 mod planning;
 mod proxies;
+mod proxy_rollout;
 mod reconciler;
 mod report;
 mod rollout;

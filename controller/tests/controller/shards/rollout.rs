@@ -252,3 +252,26 @@ async fn second_change_of_the_proxies_waits_until_the_first_is_rolled_out() {
     assert!(!is_stopping(0).await, "both proxies are down");
     kit.wait_ready(1).await;
 }
+
+#[tokio::test(start_paused = true)]
+async fn only_proxy_is_relieved_by_a_second_while_it_is_replaced() {
+    let kit = TestController::sample().await;
+    kit.nodes().stops_after("proxy", MINUTE / 3);
+    let pod = async |ordinal: u32| kit.pods().get_opt(&format!("jitsi-sample-proxy-{ordinal}")).await.unwrap();
+    let is_stopping = async |ordinal| pod(ordinal).await.is_none_or(|pod| pod.metadata.deletion_timestamp.is_some());
+    let is_alone = async || !is_stopping(0).await && pod(1).await.is_none();
+
+    kit.patch_sample(json!({"spec": {"proxy": {"replicas": 1}}})).await;
+    kit.eventually("one proxy is left", is_alone).await;
+
+    kit.patch_sample(json!({"spec": {"proxy": {"drainWindow": "21s"}}})).await;
+    kit.eventually("the only proxy stops", async || is_stopping(0).await).await;
+    assert!(!is_stopping(1).await, "no other proxy has the pins");
+    kit.eventually("the second proxy is removed after the rollout", is_alone).await;
+    kit.wait_ready(1).await;
+
+    kit.pods().delete("jitsi-sample-proxy-0", &Default::default()).await.unwrap();
+    kit.eventually("a second proxy starts", async || !is_stopping(1).await).await;
+    assert!(pod(0).await.is_some_and(|pod| pod.metadata.deletion_timestamp.is_some()), "the pins are gone");
+    kit.eventually("the second proxy is removed after the deletion", is_alone).await;
+}

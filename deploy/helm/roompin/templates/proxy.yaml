@@ -108,16 +108,24 @@ data:
   room.key: {{ include "roompin.kept" (dict "root" $ "secret" (printf "%s-room-key" $name) "key" "room.key"
                 "new" (randAlphaNum 48 | b64enc)) }}
 {{- end }}
+{{- /* A StatefulSet would stop the only pod, and lose its pins, before it starts the next. A Deployment stays when
+replicas are added, because a change of the kind replaces all pods at once. */}}
+{{- $isDeployment := or (eq (int $p.replicas) 1) (lookup "apps/v1" "Deployment" .Release.Namespace $name) }}
 ---
 apiVersion: apps/v1
-kind: StatefulSet
+kind: {{ if $isDeployment }}Deployment{{ else }}StatefulSet{{ end }}
 metadata:
   name: {{ $name }}
   labels: {{- include "roompin.labels" $labels | nindent 4 }}
 spec:
   replicas: {{ $p.replicas }}
+  {{- if $isDeployment }}
+  strategy:
+    rollingUpdate: {maxSurge: 1, maxUnavailable: {{ if gt (int $p.replicas) 1 }}1{{ else }}0{{ end }}}
+  {{- else }}
   serviceName: {{ $name }}-mesh
   podManagementPolicy: Parallel
+  {{- end }}
   selector:
     matchLabels: {{- include "roompin.selector" $labels | nindent 6 }}
   template:

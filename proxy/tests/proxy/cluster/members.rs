@@ -1,9 +1,11 @@
 //! Cluster membership: discovery, joining, leaving and key rotation.
 
+use std::time::Duration;
+
 use crate::support::{
     Port,
     cluster::{TestCluster, is_fully_meshed},
-    proxy::rooms,
+    proxy::{TestProxy, rooms},
     until,
 };
 
@@ -114,4 +116,26 @@ async fn key_rotation_drops_no_link() {
     cluster.launch(Port::reserve(), &config);
     // The old key is no longer accepted.
     cluster.replicas[3].until_refused("cluster.key_file").await;
+}
+
+#[tokio::test]
+async fn last_replica_keeps_its_calls_until_a_successor_has_the_pins() {
+    let mut cluster = TestCluster::new(2).await;
+    let mesh = Port::reserve();
+    let config = cluster.replica_config(vec![mesh.address()]);
+    let text = cluster.render_config(mesh.address(), &config).replace("drain_window: 300ms", "drain_window: 20s");
+    let mut last = TestProxy::launch_binary(&config.program, &text);
+    last.ready().await;
+    let mut call = last.tunnel("board").await;
+
+    last.process.signal("TERM");
+    last.until_logged(&["starting graceful shutdown"]).await;
+    tokio::time::sleep(Duration::from_secs(1)).await;
+    let placements = last.visit_all(&rooms("room", 20)).await;
+    assert!(call.is_open().await);
+
+    cluster.launch(Port::reserve(), &config);
+    call.closes_with(1012).await;
+    last.process.wait(Duration::from_secs(10)).await;
+    assert_eq!(cluster.proxy(0).pins().await.len(), 1 + placements.len());
 }

@@ -12,15 +12,12 @@ use kube::{ResourceExt, api::ObjectMeta};
 use super::reconciler::JitsiReconciler;
 use crate::{
     apply::{self, apply, ownership, prune},
-    observe::{self, PodView, ShardPods, placement::lacks_capacity, rollout::is_rolled_out},
+    observe::{self, PodView, ShardPods, placement::lacks_capacity},
     reconcile::{
         disruption,
         groups::balancer::{delete_if_unused, ingress_hosts},
     },
 };
-
-/// Time for which a starting proxy delays the next change. That change may be the repair of a proxy that cannot start.
-const PROXY_START_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// A proxy, a media router or a public address without which nobody can meet.
 pub(super) struct MissingEntrance {
@@ -42,6 +39,7 @@ impl JitsiReconciler<'_> {
 
         let mut objects = build::jitsi(JitsiInput { model: &self.model, secrets: &secrets, kinds: self.kinds });
         build::passwords::accept_earlier_turn_secrets(&mut objects.routers, &self.model, self.own_shards());
+        objects.proxies = objects.proxies.map(|proxies| self.with_surge(proxies));
         objects
     }
 
@@ -75,28 +73,6 @@ impl JitsiReconciler<'_> {
             tracing::info!(jitsi = self.model.name, written, deleted, "applied changes");
         }
         Ok(())
-    }
-
-    /// Returns the proxies' StatefulSet if its change must wait, because a proxy is restarting. Kubernetes starts a new
-    /// revision with the last pod, even if that is the only one that is ready.
-    async fn restarting_proxies<'a>(&self, desired: &[&'a Object]) -> Result<Option<&'a Object>, apply::Error> {
-        let name = build::name(&self.model.name, Component::Proxy);
-        let set = desired.iter().copied().find(|object| object.kind() == "StatefulSet" && object.name() == name);
-        let Some((set, running)) = set.zip(self.live.get("StatefulSet", &name)) else { return Ok(None) };
-        if self.live.is_applied(set) {
-            return Ok(None);
-        }
-
-        let now = self.context.now();
-        let is_rolling = !is_rolled_out("StatefulSet", running);
-        let is_restarting = |pod: PodView<'_>| match &pod.0.metadata.deletion_timestamp {
-            Some(deadline) => now < deadline.0,
-            None => is_rolling && pod.created_at().is_some_and(|created| elapsed(created, now) < PROXY_START_TIMEOUT),
-        };
-
-        let pods = observe::proxy_pods(&self.context.client, &self.model.namespace, &self.model.name).await?;
-        let has_ready_pod = pods.iter().map(PodView).any(|pod| pod.is_ready() && !pod.is_deleting());
-        Ok((has_ready_pod && pods.iter().map(PodView).any(is_restarting)).then_some(set))
     }
 
     /// Returns the objects that must not be pruned even if they are not `desired`. After the bridges' exposure or
