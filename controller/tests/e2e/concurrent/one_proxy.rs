@@ -61,6 +61,7 @@ async fn replace_only_proxy_of_the_chart() {
         "proxy": {
             "enabled": true,
             "replicas": 1,
+            "existingShardKeySecret": "meet-shard-key",
             "config": { "shards": { "kubernetes": [{ "selector": "app=web", "pod_label": "apps.jit.si/shard" }] } },
             "ingress": { "enabled": true, "host": "chart.example.org", "tlsSecretName": "chart.example.org-tls" },
         },
