@@ -6,7 +6,7 @@
 # `web-0.web.jitsi.svc.cluster.local` is the shard `web-0`, regardless of its current address.
 #
 # The proxy pod's terminationGracePeriodSeconds must exceed shutdown.drain_delay plus shutdown.drain_window. With the
-# default settings, 30 is enough.
+# default settings, use 40.
 
 shards:
   dns:

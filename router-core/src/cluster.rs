@@ -391,6 +391,11 @@ impl Cluster {
         self.join.is_held = is_held;
     }
 
+    /// Keeps a replica that has copied another's pins from becoming ready, for as long as `is_deferred` is set.
+    pub fn defer_readiness(&mut self, is_deferred: bool) {
+        self.join.is_deferred = is_deferred;
+    }
+
     /// Records that the router has the pins of a replica that served until now, such as the process before an upgrade.
     pub fn inherit_pins(&mut self) {
         self.join.has_inherited_pins = true;

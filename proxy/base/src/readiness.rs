@@ -44,6 +44,12 @@ impl Readiness {
         self.with(|reasons| reasons.needs_shard = needs_shard);
     }
 
+    /// Returns whether the process still awaits a source's first response.
+    #[must_use]
+    pub fn is_starting(&self) -> bool {
+        self.with(|reasons| !reasons.waiting_for.is_empty())
+    }
+
     /// Returns whether startup has ended without any shard.
     #[must_use]
     pub fn has_started_without_shard(&self) -> bool {

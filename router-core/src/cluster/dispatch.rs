@@ -174,7 +174,7 @@ impl Cluster {
             let waited = now.since(since);
 
             let reaches_all = reaches_members && (reaches_discovered || waited >= DISCOVERED_PEER_TIMEOUT);
-            if reaches_all || waited >= MEMBER_CONNECT_TIMEOUT {
+            if !self.join.is_deferred && (reaches_all || waited >= MEMBER_CONNECT_TIMEOUT) {
                 self.transition_to(ReplicaState::Ready, now);
             }
             return;

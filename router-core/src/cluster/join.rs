@@ -58,6 +58,8 @@ pub(super) struct Join {
     /// Whether the caller has suspended joining, for example because the local clock differs so much from the other
     /// replicas' that the pins of a snapshot could not be used.
     pub(super) is_held: bool,
+    /// Whether the caller keeps this replica from becoming ready after the snapshot.
+    pub(super) is_deferred: bool,
     /// Whether the table comes from a replica that was serving until now, so that failing lookups need not delay this one.
     pub(super) has_inherited_pins: bool,
     /// Snapshots that have been requested, with the most recent request last. A slow snapshot that was requested
@@ -75,6 +77,7 @@ impl Join {
             expected: None,
             refused: false,
             is_held: false,
+            is_deferred: false,
             has_inherited_pins: false,
             snapshots: Vec::new(),
             tried: BTreeSet::new(),

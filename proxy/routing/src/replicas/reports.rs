@@ -77,7 +77,7 @@ fn take_fitting<T: Serialize, C: FromIterator<T>>(items: &mut Peekable<impl Iter
 
 #[derive(Clone, Copy, Debug, Deserialize, Serialize)]
 pub struct Condition {
-    pub(super) has_joined: bool,
+    pub has_joined: bool,
     /// Whether the replica is ready and reaches a shard.
     pub(super) can_serve: bool,
     /// Whether the replica cannot reach any shard although another replica can.
@@ -208,6 +208,13 @@ impl Reports {
         let mut state = self.0.lock();
         let has_changed = std::mem::take(&mut state.has_new_bindings);
         has_changed.then(|| state.peers.values().flat_map(PeerReport::bindings).collect())
+    }
+
+    /// Returns the addresses at which the replicas that have joined know a shard.
+    pub(super) fn addresses_of(&self, shard: &ShardName) -> Vec<SocketAddr> {
+        let state = self.0.lock();
+        let joined = state.peers.values().filter(|peer| peer.condition.has_joined);
+        joined.filter_map(|peer| Some(peer.bindings.as_ref()?.get(shard)?.address)).collect()
     }
 
     /// Processes a mesh event. Returns true if it was a status report, which the caller need not handle further.

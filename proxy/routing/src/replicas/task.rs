@@ -239,6 +239,7 @@ impl Task {
     }
 
     fn handle(&mut self, input: Input) {
+        self.check_names();
         for output in self.cluster.handle(input, self.parts.clock.now()) {
             self.apply_output(output);
         }

@@ -29,7 +29,8 @@ pub(super) fn check(audit: &Audit, now_ms: i64, found: &mut Vec<Finding>) {
 
     if let Some([first, other]) = audit.split {
         let cause = format!("its addresses {first} and {other} lead to different Prosodys, so meetings are split");
-        found.push(Critical.finding("split", cause, "List each complete Jitsi as a shard of its own."));
+        let cure = "List each complete Jitsi as a shard of its own. If they share a Kubernetes Service, set pod_label.";
+        found.push(Critical.finding("split", cause, cure));
     }
 }
 

@@ -66,11 +66,14 @@ pub(super) fn check(facts: &Facts<'_>, found: &mut Vec<Finding>) {
         }
         if report.clock_offset > CLOCK_TOLERANCE {
             let cause = format!("its clock differs from this replica's by {:.0} s", report.clock_offset.as_secs_f64());
-            let cure = "Run NTP on both machines, and restart the proxy whose clock was wrong.";
+            let cure =
+                "Run NTP on both machines, and restart the proxy whose clock was wrong unless it is still joining.";
             found.push(Warning.finding("clock", cause, cure).about(address).after(SHORT_DELAY));
         }
 
-        let differences = report.setup.iter().flat_map(|theirs| compare(&replicas.own, theirs));
+        // A joining replica gets no clients, so its differences split no room.
+        let both_serve = report.condition.has_joined && !replicas.is_joining;
+        let differences = report.setup.iter().filter(|_| both_serve).flat_map(|theirs| compare(&replicas.own, theirs));
         found.extend(differences.map(|finding| finding.about(address).after(ROLLOUT_DELAY)));
     }
 }

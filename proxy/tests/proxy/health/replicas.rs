@@ -155,6 +155,21 @@ async fn stalled_rollout_is_a_warning() {
 }
 
 #[tokio::test]
+async fn replica_that_would_rename_a_shard_with_rooms_stays_unready_until_that_shard_is_down() {
+    let mut cluster = TestCluster::of(2, 1).await;
+    cluster.proxy(0).put("board", "s0").await;
+
+    let mut config = cluster.replica_config(cluster.mesh_addresses());
+    config.shards = named(&[("renamed", cluster.shards[0].addr), ("also-renamed", cluster.shards[1].addr)]);
+    cluster.launch(Port::reserve(), &config);
+    cluster.proxy(1).until_logged(&["cannot become ready"]).await;
+    until_readiness(cluster.proxy(1), "joining: it would rename the shard s0 to renamed").await;
+
+    assert_eq!(cluster.proxy(0).admin_request("POST", "/v1/shards/s0/down").await.status, 200);
+    until_readiness(cluster.proxy(1), "ready").await;
+}
+
+#[tokio::test]
 async fn replica_whose_peers_do_not_resolve_waits_and_then_has_all_pins() {
     let check = async |behaviour, problem| {
         let cluster = TestCluster::of(2, 1).await;

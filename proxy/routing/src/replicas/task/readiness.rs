@@ -2,7 +2,10 @@
 
 use std::time::{Duration, Instant};
 
-use router_core::cluster::{Input, ReplicaState};
+use router_core::{
+    cluster::{Input, ReplicaState},
+    shard::ShardState,
+};
 
 use super::Task;
 use crate::replicas::reports::{CLOCK_TOLERANCE, Condition};
@@ -22,8 +25,8 @@ impl Task {
         self.reports.send(&self.mesh, self.parts.clock.now(), condition, self.parts.router.bindings());
     }
 
-    /// Keeps a joining replica unready, and logs why, while a peer rejects it, its clock is wrong or its peers are
-    /// unknown. A replica that is already ready stays ready.
+    /// Keeps a joining replica unready, and logs why, while a peer rejects it, its clock is wrong, its peers are
+    /// unknown or it would rename a shard. A replica that is already ready stays ready.
     pub(super) fn check_refusals(&mut self) {
         let refusal = self.mesh.refusal().map(|(address, why)| {
             format!("{address} refuses this replica: {}", why.refusal().unwrap_or_else(|| why.as_str()))
@@ -35,9 +38,33 @@ impl Task {
         });
         let lookup_problem = self.mesh.lookup_problem().filter(|_| self.mesh.links().is_empty());
 
-        // After an in-place upgrade, the process has the pins, so a failed lookup does not make it unready.
-        let why = refusal.or(clock_problem).or(lookup_problem.filter(|_| self.parts.readiness.is_joining()));
+        // After an in-place upgrade, the process has the pins and has checked the names, so these do not make it unready.
+        let start_problem = self.parts.readiness.is_joining().then(|| lookup_problem.or_else(|| self.renamed_shard()));
+        let why = refusal.or(clock_problem).or(start_problem.flatten());
         self.set_obstacle(why.filter(|_| self.cluster.state() == ReplicaState::Joining));
+    }
+
+    /// Keeps a starting replica from replacing the others until it knows its shards, and renames none that has rooms.
+    pub(super) fn check_names(&mut self) {
+        let readiness = &self.parts.readiness;
+        if self.cluster.state() == ReplicaState::Joining && readiness.is_joining() {
+            self.cluster.defer_readiness(readiness.is_starting() || self.renamed_shard().is_some());
+        }
+    }
+
+    /// Describes a shard with rooms that another replica has, and whose server has another name on this replica.
+    fn renamed_shard(&self) -> Option<String> {
+        let router = &self.parts.router;
+        let shards = router.shards();
+        let mut missing = shards
+            .iter()
+            .filter(|it| !it.present && it.operator != Some(ShardState::Down) && router.rooms_on(it.id) > 0);
+
+        missing.find_map(|old| {
+            let addresses = self.reports.addresses_of(&old.name);
+            let new = shards.iter().find(|it| it.present && it.addresses.iter().any(|at| addresses.contains(at)))?;
+            Some(format!("it would rename the shard {} to {}, and so move its rooms", old.name, new.name))
+        })
     }
 
     pub(super) fn set_obstacle(&mut self, why: Option<String>) {
