@@ -145,7 +145,8 @@ async fn rooms_survive_a_restart_of_nginx_and_leave_a_shard_whose_bridge_stays_f
     tokio::time::sleep(std::time::Duration::from_secs(12)).await;
     assert_eq!(proxy.visit("board").await, "a");
     proxy.until_state("a", "down").await;
-    assert_eq!(proxy.visit("board").await, "b");
+    // If a check has noticed the restart of nginx, the room first waits for the shard's recovery.
+    until("the room leaves", async || proxy.visit("board").await == "b").await;
 
     shards.0.set_fault("");
     until_status(&proxy, 1, "1 recovering").await;
