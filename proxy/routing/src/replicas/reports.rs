@@ -79,7 +79,7 @@ fn take_fitting<T: Serialize, C: FromIterator<T>>(items: &mut Peekable<impl Iter
 pub struct Condition {
     pub has_joined: bool,
     /// Whether the replica is ready and reaches a shard.
-    pub(super) can_serve: bool,
+    pub can_serve: bool,
     /// Whether the replica cannot reach any shard although another replica can.
     pub is_isolated: bool,
     /// Whether the replica has the pins of all recent rooms. See [`router_core::router::Router::is_complete`].

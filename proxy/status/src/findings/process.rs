@@ -129,7 +129,16 @@ fn check_site(facts: &Facts<'_>, found: &mut Vec<Finding>) {
         };
         let is_transient = facts.process.not_ready.is_some() && !facts.process.has_started_without_shard;
         let delay = if is_transient { READINESS_DELAY } else { Duration::ZERO };
-        found.push(Critical.finding("no_shard", "no shard accepts new rooms", cure).after(delay));
+
+        // A replica that has never had a shard has never had clients, so it only stalls its rollout.
+        let mut reports = facts.replicas.iter().flat_map(|it| &it.peers).filter_map(|(_, report)| report.as_ref());
+        let finding = if facts.process.has_started_without_shard && reports.any(|it| it.condition.can_serve) {
+            let cure = "Correct its source under shards. Meanwhile, it is not ready, and the other replicas serve.";
+            Warning.finding("no_shard", "this replica has found no shard", cure)
+        } else {
+            Critical.finding("no_shard", "no shard accepts new rooms", cure)
+        };
+        found.push(finding.after(delay));
     } else if !facts.shards.iter().any(|it| it.shard.can_start_meetings()) {
         let cure = "Repair a shard. Rooms are still sent to the shards whose state is ready, because the check could be wrong.";
         found.push(Critical.finding("no_meeting", "no meeting can start on any shard that is in service", cure));

@@ -155,6 +155,22 @@ async fn stalled_rollout_is_a_warning() {
 }
 
 #[tokio::test]
+async fn replica_that_finds_no_shard_is_a_warning_while_another_serves() {
+    let mut cluster = TestCluster::of(1, 1).await;
+    let dns = DnsServer::start().await;
+    let mut config = cluster.replica_config(cluster.mesh_addresses());
+    config.shards = format!("shards: {{dns: [{{srv: _http._tcp.none.test, servers: [\"{}\"]}}]}}\n", dns.address());
+    cluster.launch(Port::reserve(), &config);
+    cluster.proxy(1).until_logged(&["serving"]).await;
+
+    until_status(cluster.proxy(0), 1, "this replica has found no shard").await;
+    assert_eq!(cluster.proxy(0).get("/roompin:health").await.status, 200);
+
+    cluster.replicas[0].proxy.process.kill();
+    until_status(cluster.proxy(1), 2, "no shard accepts new rooms").await;
+}
+
+#[tokio::test]
 async fn replica_that_would_rename_a_shard_with_rooms_stays_unready_until_that_shard_is_down() {
     let mut cluster = TestCluster::of(2, 1).await;
     cluster.proxy(0).put("board", "s0").await;
