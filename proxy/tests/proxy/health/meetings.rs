@@ -106,7 +106,8 @@ async fn failing_shard_keeps_its_rooms_and_gets_new_ones_only_if_all_fail() {
 
             shards.1.set_fault(fault);
             until_status(&proxy, 2, "no meeting can start on any shard").await;
-            assert_eq!(destinations(&proxy).await, "ab", "{fault}");
+            // The emptier shard gets the first rooms.
+            until("both shards get rooms", async || destinations(&proxy).await == "ab").await;
             assert_eq!(proxy.metric("roompin_findings{kind=\"no_meeting\",severity=\"critical\"}").await, 1.0);
 
             shards.0.set_fault("");
