@@ -126,11 +126,6 @@ impl View {
         self.is_joining() && self.unreachable.values().any(|outcome| outcome.refusal().is_some())
     }
 
-    /// Returns whether another replica is ready, and so has the pins.
-    pub fn has_ready_peer(&self) -> bool {
-        self.members.iter().any(|member| !member.own && member.state == ReplicaState::Ready)
-    }
-
     /// Returns whether this replica is joining, which it also is before the first view is published.
     fn is_joining(&self) -> bool {
         self.members.iter().all(|member| !member.own || member.state == ReplicaState::Joining)

@@ -129,10 +129,10 @@ impl GracefulShutdown {
         }
     }
 
-    /// Returns whether this replica carries calls, and no other is ready. A replica that replaces it needs its pins.
+    /// Returns whether this replica carries calls, and no other can serve. A replica that replaces it needs its pins.
     fn awaits_successor(&self) -> bool {
         let routing = &self.shared.routing;
-        let is_last = routing.cluster.as_ref().is_some_and(|cluster| !cluster.view().has_ready_peer());
+        let is_last = routing.cluster.as_ref().is_some_and(|cluster| !cluster.reports().another_can_serve());
         is_last && routing.router.shards().iter().any(|shard| routing.router.has_calls_on(shard.id))
     }
 

@@ -175,6 +175,7 @@ impl Cluster {
 
             let reaches_all = reaches_members && (reaches_discovered || waited >= DISCOVERED_PEER_TIMEOUT);
             if !self.join.is_deferred && (reaches_all || waited >= MEMBER_CONNECT_TIMEOUT) {
+                self.withhold_unknown_shards(now);
                 self.transition_to(ReplicaState::Ready, now);
             }
             return;

@@ -295,6 +295,16 @@ impl Cluster {
         messages
     }
 
+    /// Keeps new rooms off the shards on which a ready replica does not report, because it would refuse those rooms.
+    pub(super) fn withhold_unknown_shards(&mut self, now: Timestamp) {
+        self.count_votes(now);
+
+        let ready = self.gossip.reports.iter().filter(|(id, _)| self.members.is_ready(**id));
+        let known: Vec<BTreeSet<_>> = ready.map(|(_, reports)| reports.iter().map(|it| &it.shard).collect()).collect();
+        let events = self.router.withhold(|shard| known.iter().any(|names| !names.contains(shard)), now);
+        self.emit_shard_events(events);
+    }
+
     /// Passes the ready replicas' votes on the shards to the registry, if they have changed.
     fn count_votes(&mut self, now: Timestamp) {
         let can_vote = |id: &ReplicaId| self.members.is_ready(*id);

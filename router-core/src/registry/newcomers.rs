@@ -7,8 +7,8 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
-use super::Registry;
-use crate::time::Timestamp;
+use super::{Registry, ShardEvent};
+use crate::{shard::ShardName, time::Timestamp};
 
 /// Maximum time for which a new shard gets no rooms because some replicas have not discovered it. The wait is limited
 /// because a replica whose configuration lacks the shard never discovers it.
@@ -43,6 +43,18 @@ impl Visibility {
 }
 
 impl Registry {
+    /// Treats the shards for which `is_unknown` holds as new. A starting replica finds all its shards at once, and only
+    /// later learns which of them the others lack.
+    pub(crate) fn withhold(&mut self, is_unknown: impl Fn(&ShardName) -> bool, now: Timestamp) -> Vec<ShardEvent> {
+        for (_, entry) in self.entries.iter_mut().filter(|(name, _)| is_unknown(name)) {
+            entry.visibility = Visibility::PendingSince(now);
+        }
+
+        let mut events = Vec::new();
+        self.refresh(now, &mut events);
+        events
+    }
+
     /// Updates the [`Visibility`] of each shard. A new shard does not wait if no other shard accepts rooms, as at
     /// start-up.
     pub(super) fn update_visibility(&mut self, now: Timestamp) {

@@ -22,6 +22,14 @@ impl Router {
         events
     }
 
+    /// Keeps new rooms off the shards that another replica has not discovered, until it has.
+    pub(crate) fn withhold(&self, is_unknown: impl Fn(&ShardName) -> bool, now: Timestamp) -> Vec<ShardEvent> {
+        let mut registry = self.registry();
+        let events = registry.withhold(is_unknown, now);
+        self.publish(&registry);
+        events
+    }
+
     /// Returns the latest override of every shard that has one, including cleared overrides.
     #[must_use]
     pub fn orders(&self) -> Vec<ShardOverride> {

@@ -77,7 +77,7 @@ fn take_fitting<T: Serialize, C: FromIterator<T>>(items: &mut Peekable<impl Iter
 
 #[derive(Clone, Copy, Debug, Deserialize, Serialize)]
 pub struct Condition {
-    pub has_joined: bool,
+    pub(super) has_joined: bool,
     /// Whether the replica is ready and reaches a shard.
     pub can_serve: bool,
     /// Whether the replica cannot reach any shard although another replica can.
@@ -261,7 +261,7 @@ impl Reports {
     }
 
     /// Returns whether another replica is ready and reaches a shard.
-    pub(super) fn another_can_serve(&self) -> bool {
+    pub fn another_can_serve(&self) -> bool {
         self.0.lock().peers.values().any(|peer| peer.condition.can_serve && peer.received.elapsed() < REPORT_TTL)
     }
 

@@ -71,8 +71,8 @@ pub(super) fn check(facts: &Facts<'_>, found: &mut Vec<Finding>) {
             found.push(Warning.finding("clock", cause, cure).about(address).after(SHORT_DELAY));
         }
 
-        // A joining replica gets no clients, so its differences split no room.
-        let both_serve = report.condition.has_joined && !replicas.is_joining;
+        // A replica that is not ready gets no clients, so its differences split no room.
+        let both_serve = report.condition.can_serve && facts.process.not_ready.is_none();
         let differences = report.setup.iter().filter(|_| both_serve).flat_map(|theirs| compare(&replicas.own, theirs));
         found.extend(differences.map(|finding| finding.about(address).after(ROLLOUT_DELAY)));
     }

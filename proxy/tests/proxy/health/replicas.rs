@@ -165,9 +165,27 @@ async fn replica_that_finds_no_shard_is_a_warning_while_another_serves() {
 
     until_status(cluster.proxy(0), 1, "this replica has found no shard").await;
     assert_eq!(cluster.proxy(0).get("/roompin:health").await.status, 200);
+    let status = run(cluster.proxy(0), "ctl status").await.1;
+    assert!(!status.contains("replica lacks"), "this pending finding would become critical: {status}");
 
     cluster.replicas[0].proxy.process.kill();
     until_status(cluster.proxy(1), 2, "no shard accepts new rooms").await;
+}
+
+#[tokio::test]
+async fn shard_that_a_rolling_update_adds_gets_no_rooms_while_an_old_replica_lacks_it() {
+    let mut cluster = TestCluster::new(2).await;
+    let first = fixed(&cluster.shards[..1]);
+    cluster.start_replicas(1, |_, config| config.shards.clone_from(&first)).await;
+    let config = cluster.replica_config(cluster.mesh_addresses());
+    cluster.launch(Port::reserve(), &config);
+    cluster.ready().await;
+
+    let placements = cluster.proxy(1).visit_all(&rooms("early", 40)).await;
+    assert!(placements.values().all(|shard| shard == "s0"), "{placements:?}");
+
+    cluster.replicas[0].proxy.process.terminate().await;
+    cluster.proxy(1).until_state("s1", "ready").await;
 }
 
 #[tokio::test]
