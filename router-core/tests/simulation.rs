@@ -101,7 +101,7 @@ fn random_seeds_uphold_invariants() {
     if seeds >= 1_000 {
         // Check that the scenarios exercised the situations they are designed for.
         let calls = ["calls ended by an order", "calls that joined a larger part"];
-        for what in ["splits", "moves", "closed", "fallbacks", "rebindings"].into_iter().chain(calls) {
+        for what in ["splits", "moves", "closed", "fallbacks", "name conflicts"].into_iter().chain(calls) {
             assert!(totals.values().any(|counts| counts.contains_key(what)), "no {what}: {totals:?}");
         }
     }

@@ -57,7 +57,6 @@ impl World {
             replica.router.set_peer_bindings(replica.peer_bindings.values().flat_map(Bindings::clone).collect(), now);
         if !events.is_empty() {
             trace!(self, "replica {slot}: {events:?}");
-            self.count("rebindings");
         }
     }
 
@@ -74,6 +73,7 @@ impl World {
     /// Checks that every replica reports the conflict, and names the same source as the one in use.
     pub(crate) fn check_conflict_is_reported(&mut self) {
         let conflicts: Vec<_> = self.living().iter().map(|slot| self.replicas[*slot].router.name_conflicts()).collect();
+        self.count("name conflicts");
         if conflicts.iter().any(|reported| reported.len() != 1 || *reported != conflicts[0]) {
             self.fail(&format!("the replicas report the conflicts {conflicts:?}"));
         }
