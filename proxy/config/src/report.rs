@@ -9,6 +9,8 @@ use std::{
 
 use serde_saphyr::Location;
 
+use crate::shard_tls::TrustStore;
+
 /// Maximum number of errors printed per file, so that passing the wrong file does not flood the terminal.
 const MAX_PRINTED: usize = 100;
 
@@ -97,6 +99,7 @@ pub(crate) struct Report {
     pub(crate) systemd_defaults: RefCell<Vec<&'static str>>,
     /// Whether the configuration is for another machine, so that the files that it names must not be opened.
     pub(crate) without_files: bool,
+    pub(crate) trust_store: TrustStore,
 }
 
 /// A field that no reader requested. Its message is built last, when all valid names are available for suggestions.

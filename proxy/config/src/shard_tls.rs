@@ -1,6 +1,6 @@
 //! Builds the TLS client configuration and certificate verifier from `shards.tls`.
 
-use std::{path::Path, sync::Arc};
+use std::{cell::OnceCell, path::Path, sync::Arc};
 
 use rustls::{
     CertificateError as Verdict, ClientConfig, DigitallySignedStruct, Error, NamedGroup, OtherError, PeerMisbehaved,
@@ -40,6 +40,14 @@ impl ClientTls {
     /// # Errors
     /// Returns the name of the field in `shards.tls` and the error message.
     pub fn new(settings: &ShardTls) -> Result<Self, (&'static str, String)> {
+        Self::with_trust_store(settings, &TrustStore::default())
+    }
+
+    /// Like [`Self::new`], for one of many configurations that may need the system's CA certificates.
+    ///
+    /// # Errors
+    /// The same as for [`Self::new`].
+    pub fn with_trust_store(settings: &ShardTls, system: &TrustStore) -> Result<Self, (&'static str, String)> {
         // P-384 costs a server with OpenSSL 3.0 several times as much as the other groups.
         let mut provider = certificate::provider();
         provider.kx_groups.sort_by_key(|group| group.name() == NamedGroup::secp384r1);
@@ -49,7 +57,7 @@ impl ClientTls {
         let chain = match settings.verify {
             false => None,
             true => {
-                let roots = Arc::new(if settings.ca.is_some() { root_store(&known)? } else { system_root_store()? });
+                let roots = if settings.ca.is_some() { Arc::new(root_store(&known)?) } else { system.roots()? };
                 let chain = WebPkiServerVerifier::builder_with_provider(roots, Arc::clone(&provider)).build();
                 Some(chain.map_err(|error| ("ca", error.to_string()))?)
             }
@@ -83,12 +91,22 @@ fn root_store(authorities: &[CertificateDer<'static>]) -> Result<RootCertStore, 
     Ok(roots)
 }
 
-fn system_root_store() -> Result<RootCertStore, (&'static str, String)> {
-    let mut roots = RootCertStore::empty();
-    roots.add_parsable_certificates(rustls_native_certs::load_native_certs().certs);
-    match roots.is_empty() {
-        true => Err(("name", "the system trust store has no CA certificates; set ca".into())),
-        false => Ok(roots),
+/// The system's CA certificates. They are read on first use, which takes several milliseconds.
+#[derive(Debug, Default)]
+pub struct TrustStore(OnceCell<Arc<RootCertStore>>);
+
+impl TrustStore {
+    fn roots(&self) -> Result<Arc<RootCertStore>, (&'static str, String)> {
+        let roots = self.0.get_or_init(|| {
+            let mut roots = RootCertStore::empty();
+            roots.add_parsable_certificates(rustls_native_certs::load_native_certs().certs);
+            Arc::new(roots)
+        });
+
+        match roots.is_empty() {
+            true => Err(("name", "the system trust store has no CA certificates; set ca".into())),
+            false => Ok(Arc::clone(roots)),
+        }
     }
 }
 

@@ -84,7 +84,7 @@ pub(super) fn tls(s: &mut Section<'_>) -> Option<ShardTls> {
         s.error("verify", "requires ca or name; set verify: false to accept any certificate");
     } else if !settings.verify && settings.ca.is_some() {
         s.error("ca", "has no effect with verify: false");
-    } else if let Err((field, error)) = ClientTls::new(&settings) {
+    } else if let Err((field, error)) = ClientTls::with_trust_store(&settings, &s.context.report.trust_store) {
         s.error(field, error);
     }
     Some(settings)

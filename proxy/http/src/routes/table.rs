@@ -3,7 +3,7 @@
 use std::{borrow::Cow, net::SocketAddr, sync::Arc};
 
 use http::{HeaderName, HeaderValue};
-use proxy_config::{FixedResponse, Redirect, RouteAction};
+use proxy_config::{FixedResponse, Redirect, RouteAction, shard_tls::TrustStore};
 use proxy_routing::routing::service::{RouteTlsError, Service};
 
 use super::{
@@ -67,7 +67,8 @@ pub(super) struct Found<'a> {
 
 impl RouteTable {
     pub(super) fn new(routes: &[proxy_config::Route], front: &proxy_config::Front) -> Result<Self, RouteTlsError> {
-        let routes = routes.iter().enumerate().map(|(index, route)| Route::new(index, route, front));
+        let system = TrustStore::default();
+        let routes = routes.iter().enumerate().map(|(index, route)| Route::new(index, route, front, &system));
         let routes = routes.collect::<Result<Vec<_>, _>>()?;
         Ok(Self {
             uses_hosts: routes.iter().any(|route| !route.hosts.is_empty()),
@@ -135,7 +136,12 @@ impl RouteTable {
 }
 
 impl Route {
-    fn new(index: usize, route: &proxy_config::Route, front: &proxy_config::Front) -> Result<Self, RouteTlsError> {
+    fn new(
+        index: usize,
+        route: &proxy_config::Route,
+        front: &proxy_config::Front,
+        system: &TrustStore,
+    ) -> Result<Self, RouteTlsError> {
         let prefixes = route.paths.iter().map(|prefix| PathPattern::new(prefix, false, route.ignore_case));
         let variants = route.paths.iter().chain(&route.exact_paths).filter(|_| route.ignore_trailing_slash);
         let variants = variants.map(|path| path.strip_suffix('/').map_or_else(|| format!("{path}/"), str::to_owned));
@@ -149,7 +155,7 @@ impl Route {
         let action = match &route.action {
             RouteAction::Shard => Action::Shard,
             RouteAction::Forward(backend) => {
-                let mut service = Service::new(index, backend)?;
+                let mut service = Service::new(index, backend, system)?;
                 service.forwarding = route.forwarding.clone();
                 service.response_headers = response_headers.clone();
                 Action::Forward(Arc::new(service))

@@ -2,7 +2,7 @@
 
 use std::{collections::HashMap, time::Duration};
 
-use proxy_config::{Backend, Config, Peer, ProxyVersion, TURN_SERVER, defaults};
+use proxy_config::{Backend, Config, Peer, ProxyVersion, TURN_SERVER, defaults, shard_tls::TrustStore};
 use proxy_routing::routing::service::{RouteTlsError, Service};
 
 /// The servers to which connections are relayed.
@@ -34,7 +34,8 @@ impl RelayServer {
         send_proxy: Option<ProxyVersion>,
     ) -> Result<Self, RouteTlsError> {
         // The route index is not used, because no request is routed to this service.
-        let service = Service::new(0, &Backend { servers: vec![address.clone()], tls: None, send_proxy })?;
+        let backend = Backend { servers: vec![address.clone()], tls: None, send_proxy };
+        let service = Service::new(0, &backend, &TrustStore::default())?;
         Ok(Self { name: name.to_owned(), field, address: address.clone(), service })
     }
 }

@@ -11,7 +11,10 @@ use std::{
 
 use http::{HeaderName, HeaderValue};
 use parking_lot::Mutex;
-use proxy_config::{Backend, Forwarding, MAX_SHARD_ADDRESSES, Peer, shard_tls::ClientTls};
+use proxy_config::{
+    Backend, Forwarding, MAX_SHARD_ADDRESSES, Peer,
+    shard_tls::{ClientTls, TrustStore},
+};
 use tokio::{net::lookup_host, sync::watch, time::timeout};
 
 use crate::shards::connect::Connector;
@@ -79,8 +82,8 @@ pub struct RouteTlsError {
 
 impl Service {
     /// Creates the service of the route with this index. Host names are resolved on first use.
-    pub fn new(route: usize, backend: &Backend) -> Result<Self, RouteTlsError> {
-        let tls = backend.tls.as_ref().map(ClientTls::new).transpose();
+    pub fn new(route: usize, backend: &Backend, system: &TrustStore) -> Result<Self, RouteTlsError> {
+        let tls = backend.tls.as_ref().map(|tls| ClientTls::with_trust_store(tls, system)).transpose();
         let connector = Connector::default();
         connector.set(tls.map_err(|(field, problem)| RouteTlsError { route, field, problem })?);
         connector.set_send_proxy(backend.send_proxy);
