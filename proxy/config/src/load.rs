@@ -1,6 +1,7 @@
 //! Loads a [`Config`] from a file and collects all errors in it.
 
 use std::{
+    cell::RefCell,
     fs::File,
     io::{self, Read},
     path::Path,
@@ -47,9 +48,11 @@ impl Config {
     /// # Errors
     /// Returns all errors in the text.
     pub fn parse(source: &str, path: &Path) -> Result<Loaded, ConfigErrors> {
-        let (loaded, warnings) = explaining_lookalikes(source, path, |source| {
+        let named_files = RefCell::default();
+        let result = explaining_lookalikes(source, path, |source| {
             let report = Report::default();
             let config = read_source(source, path, &report);
+            named_files.swap(&report.named_files);
             let systemd_defaults = report.systemd_defaults.take();
             match (config, report.finish()) {
                 (Some(config), (errors, warnings)) if errors.is_empty() => {
@@ -57,8 +60,9 @@ impl Config {
                 }
                 (_, (errors, _)) => Err(errors),
             }
-        })?;
+        });
 
+        let (loaded, warnings) = result.map_err(|errors| ConfigErrors { named_files: named_files.take(), ..errors })?;
         Ok(loaded.with_warnings(warnings))
     }
 }
@@ -127,7 +131,7 @@ fn explaining_lookalikes<T>(
     path: &Path,
     read: impl Fn(&str) -> Result<T, Vec<Finding>>,
 ) -> Result<(T, Vec<Finding>), ConfigErrors> {
-    let errors = |findings| ConfigErrors { file: path.to_owned(), findings };
+    let errors = |findings| ConfigErrors { file: path.to_owned(), findings, named_files: Vec::new() };
     if source.len() > MAX_FILE_BYTES {
         return Err(errors(vec![Finding { at: Some(At::START), ..file_level_finding("larger than 1MiB".into()) }]));
     }
@@ -165,6 +169,7 @@ fn with_root<T>(source: &str, path: &Path, report: &Report, read: impl FnOnce(&m
 /// Reads and decodes a file. Also returns a warning if its encoding had to be guessed.
 fn read_text(path: &Path) -> Result<(String, Option<Finding>), ConfigErrors> {
     let bytes = read_bounded(path).map_err(|error| ConfigErrors {
+        named_files: Vec::new(),
         file: path.to_owned(),
         findings: vec![file_level_finding(error.to_string())],
     })?;

@@ -70,6 +70,8 @@ pub struct ConfigErrors {
     pub file: PathBuf,
     /// The errors; never empty.
     pub findings: Vec<Finding>,
+    /// The other files that the configuration names, any of which may be the cause.
+    pub named_files: Vec<PathBuf>,
 }
 
 impl fmt::Display for ConfigErrors {
@@ -99,6 +101,7 @@ pub(crate) struct Report {
     pub(crate) systemd_defaults: RefCell<Vec<&'static str>>,
     /// Whether the configuration is for another machine, so that the files that it names must not be opened.
     pub(crate) without_files: bool,
+    pub(crate) named_files: RefCell<Vec<PathBuf>>,
     pub(crate) trust_store: TrustStore,
 }
 

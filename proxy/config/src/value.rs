@@ -203,6 +203,7 @@ impl Field<'_> {
     /// Parses a file path. A relative path is resolved against the directory of the configuration file.
     pub(crate) fn file(&self) -> Read<PathBuf> {
         let path = self.context.base.join(self.text()?);
+        self.context.report.named_files.borrow_mut().push(path.clone());
         if self.context.report.without_files { Err(FILE_NOT_OPENED.to_owned()) } else { Ok(path) }
     }
 }

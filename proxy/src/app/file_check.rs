@@ -8,7 +8,7 @@ use std::{
 };
 
 use proxy_base::liveness::TASKS;
-use proxy_config::Config;
+use proxy_config::{Config, ConfigErrors};
 use proxy_status::admin::AdminState;
 use tokio::time::{Instant, sleep};
 
@@ -18,23 +18,26 @@ const CHECK_INTERVAL: Duration = Duration::from_secs(60);
 
 /// Runs for the lifetime of the process.
 pub(super) async fn run(path: PathBuf, admin: AdminState) {
-    let mut checked_version = None;
+    // The cause of an error can be another file, and its repair should show at once.
+    let mut named_files = Vec::new();
+    let mut checked_versions = Vec::new();
     let mut due = Instant::now();
 
     loop {
         sleep(POLL_INTERVAL).await;
 
-        let (path, is_due) = (path.clone(), Instant::now() >= due);
+        let (path, others, known) = (path.clone(), named_files.clone(), checked_versions.clone());
+        let is_due = Instant::now() >= due;
         let check = move || {
-            let version = version_of(&path);
-            (is_due || version != checked_version).then(|| (version, first_error(&path)))
+            let versions: Vec<_> = others.iter().chain([&path]).map(|file| version_of(file)).collect();
+            (is_due || versions != known).then(|| (versions, errors_in(&path)))
         };
 
-        if let Ok(Some((version, error))) = TASKS.file_io("configuration check", check).await {
-            // The cause of an error can be another file, and its repair should show at once.
-            due = Instant::now() + if error.is_some() { POLL_INTERVAL } else { CHECK_INTERVAL };
-            checked_version = version;
-            admin.set_file_error(error);
+        if let Ok(Some((versions, errors))) = TASKS.file_io("configuration check", check).await {
+            due = Instant::now() + CHECK_INTERVAL;
+            checked_versions = versions;
+            admin.set_file_error(errors.as_ref().and_then(|it| it.to_string().lines().next().map(String::from)));
+            named_files = errors.map(|errors| errors.named_files).unwrap_or_default();
         }
     }
 }
@@ -45,12 +48,11 @@ fn version_of(path: &Path) -> Option<(u64, i64, i64)> {
     Some((metadata.ino(), metadata.ctime(), metadata.ctime_nsec()))
 }
 
-fn first_error(path: &Path) -> Option<String> {
+fn errors_in(path: &Path) -> Option<ConfigErrors> {
     // A pipe can be read only once.
     if fs::metadata(path).is_ok_and(|metadata| !metadata.is_file()) {
         return None;
     }
 
-    let errors = Config::load(path).err()?;
-    errors.to_string().lines().next().map(String::from)
+    Config::load(path).err()
 }

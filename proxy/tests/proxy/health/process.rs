@@ -112,6 +112,11 @@ async fn file_that_would_prevent_a_start_is_reported_without_a_reload() {
 
     proxy.write(&fixed(&stubs));
     until_status(&proxy, 0, "No problem found").await;
+
+    proxy.write(&(fixed(&stubs) + "rooms: {banned_file: banned.txt}\n"));
+    until_status(&proxy, 1, "banned.txt").await;
+    std::fs::write(proxy.file("banned.txt"), "spam\n").unwrap();
+    until_status(&proxy, 0, "No problem found").await;
 }
 
 #[tokio::test]
