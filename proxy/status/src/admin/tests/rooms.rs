@@ -58,12 +58,13 @@ async fn pages_cover_every_room_once() {
         assert_eq!(status, 200);
         let rooms: Vec<_> =
             page["rooms"].as_array().unwrap().iter().map(|room| room["key"].as_str().unwrap().to_owned()).collect();
-        assert_eq!(rooms.len(), expected);
+        assert_eq!((rooms.len(), &page["total"]), (expected, &json!(250)));
         path = format!("/v1/rooms?limit=100&after={}", page["next"].as_str().unwrap_or_default());
         assert_eq!(page["next"].is_null(), expected == 50);
         seen.extend(rooms);
     }
     assert_eq!(seen, keys);
+    assert_eq!(admin.get(&format!("/v1/rooms?shard=b&after={}", keys[99])).await.1["total"], 125);
     let (_, page) = admin.get("/v1/rooms?shard=b&limit=1000").await;
     assert_eq!(page["rooms"].as_array().unwrap().len(), 125);
     assert!(page["rooms"].as_array().unwrap().iter().all(|room| room["shard"] == "b"));

@@ -2,6 +2,7 @@
 //! memory.
 
 use std::{
+    cell::Cell,
     collections::{BinaryHeap, HashSet},
     fmt,
     str::FromStr,
@@ -144,7 +145,15 @@ pub(in crate::admin) async fn list(
                 shard.as_ref().is_none_or(|shard| *shard == view.pin.shard)
                     && search.as_ref().is_none_or(|search| search.matches(key))
             };
-            page(state, filter, query.sort, limit, query.after)
+
+            // Scanning the whole table for each page would make a complete listing quadratic.
+            let router = &state.routing.router;
+            let counted = (query.sort == Sort::Key && query.after.is_some() && search.is_none()).then(|| {
+                let shards = router.shards();
+                let listed = shards.iter().filter(|it| shard.as_ref().is_none_or(|name| *name == it.name));
+                listed.map(|it| router.rooms_on(it.id) as usize).sum()
+            });
+            page(state, filter, query.sort, limit, query.after, counted)
         })
         .await?;
     Ok(Json(list))
@@ -185,19 +194,21 @@ impl Search {
 }
 
 /// Returns the first `limit` matching rooms after the cursor `after`, in one scan that keeps at most `limit` entries.
+/// With a `known_total`, the order must be by key, and only the page's own groups of the table are scanned.
 fn page(
     state: &AdminState,
     filter: impl Fn(RoomKey, &PinView) -> bool,
     sort: Sort,
     limit: usize,
     after: Option<PageCursor>,
+    known_total: Option<usize>,
 ) -> RoomList {
     let mut first = BinaryHeap::with_capacity(limit);
     let mut total = 0;
-    let mut more = false;
+    let more = Cell::new(false);
     let now = state.routing.clock.now();
 
-    state.routing.router.for_each_pin(now, |key, view| {
+    let mut visit = |key: RoomKey, view: PinView| {
         if !filter(key, &view) {
             return;
         }
@@ -212,7 +223,7 @@ fn page(
             return;
         }
 
-        more = true;
+        more.set(true);
         // In a large table, nearly all rooms sort after the last entry of the page, so they need only this comparison
         // and do not change the heap.
         if let Some(mut last) = first.peek_mut()
@@ -220,12 +231,21 @@ fn page(
         {
             *last = cursor;
         }
-    });
+    };
+
+    let router = &state.routing.router;
+    match known_total.and(after) {
+        None => router.for_each_pin(now, visit),
+        Some(after) => {
+            for group in (after.key.group()..=u8::MAX).take_while(|_| !more.get()) {
+                router.for_each_pin_of(group, now, &mut visit);
+            }
+        }
+    }
 
     let cursors = first.into_sorted_vec();
-    let next = if more { cursors.last().copied() } else { None };
+    let next = if more.get() { cursors.last().copied() } else { None };
     // Look each room up again, and omit pins that were removed since the scan.
-    let view =
-        |&PageCursor { key, .. }: &PageCursor| Some(RoomView::new(key, state.routing.router.lookup(key, now)?, state));
-    RoomList { rooms: cursors.iter().filter_map(view).collect(), total, next }
+    let view = |&PageCursor { key, .. }: &PageCursor| Some(RoomView::new(key, router.lookup(key, now)?, state));
+    RoomList { rooms: cursors.iter().filter_map(view).collect(), total: known_total.unwrap_or(total), next }
 }
