@@ -42,6 +42,7 @@ mod summary;
 mod tests;
 mod text;
 mod tls;
+pub mod trust_store;
 pub mod units;
 mod unquoted;
 mod value;

@@ -1,6 +1,6 @@
 //! Builds the TLS client configuration and certificate verifier from `shards.tls`.
 
-use std::{cell::OnceCell, path::Path, sync::Arc};
+use std::{path::Path, sync::Arc};
 
 use rustls::{
     CertificateError as Verdict, ClientConfig, DigitallySignedStruct, Error, NamedGroup, OtherError, PeerMisbehaved,
@@ -13,7 +13,7 @@ use rustls::{
     pki_types::{CertificateDer, DnsName, ServerName, SubjectPublicKeyInfoDer, UnixTime},
 };
 
-use crate::{ShardTls, Shards, certificate, x509};
+use crate::{ShardTls, Shards, certificate, trust_store::TrustStore, x509};
 
 /// TLS client configuration for connections to shards.
 #[derive(Debug)]
@@ -57,7 +57,7 @@ impl ClientTls {
         let chain = match settings.verify {
             false => None,
             true => {
-                let roots = if settings.ca.is_some() { Arc::new(root_store(&known)?) } else { system.roots()? };
+                let roots = if settings.ca.is_some() { Arc::new(root_store(&known)?) } else { system_roots(system)? };
                 let chain = WebPkiServerVerifier::builder_with_provider(roots, Arc::clone(&provider)).build();
                 Some(chain.map_err(|error| ("ca", error.to_string()))?)
             }
@@ -91,23 +91,8 @@ fn root_store(authorities: &[CertificateDer<'static>]) -> Result<RootCertStore, 
     Ok(roots)
 }
 
-/// The system's CA certificates. They are read on first use, which takes several milliseconds.
-#[derive(Debug, Default)]
-pub struct TrustStore(OnceCell<Arc<RootCertStore>>);
-
-impl TrustStore {
-    fn roots(&self) -> Result<Arc<RootCertStore>, (&'static str, String)> {
-        let roots = self.0.get_or_init(|| {
-            let mut roots = RootCertStore::empty();
-            roots.add_parsable_certificates(rustls_native_certs::load_native_certs().certs);
-            Arc::new(roots)
-        });
-
-        match roots.is_empty() {
-            true => Err(("name", "the system trust store has no CA certificates; set ca".into())),
-            false => Ok(Arc::clone(roots)),
-        }
-    }
+fn system_roots(system: &TrustStore) -> Result<Arc<RootCertStore>, (&'static str, String)> {
+    system.roots().ok_or_else(|| ("name", "the system trust store has no CA certificates; set ca".into()))
 }
 
 /// Error for a shard certificate whose X.509 version is too old for chain verification.

@@ -11,10 +11,7 @@ use std::{
 
 use http::{HeaderName, HeaderValue};
 use parking_lot::Mutex;
-use proxy_config::{
-    Backend, Forwarding, MAX_SHARD_ADDRESSES, Peer,
-    shard_tls::{ClientTls, TrustStore},
-};
+use proxy_config::{Backend, Forwarding, MAX_SHARD_ADDRESSES, Peer, shard_tls::ClientTls, trust_store::TrustStore};
 use tokio::{net::lookup_host, sync::watch, time::timeout};
 
 use crate::shards::connect::Connector;
