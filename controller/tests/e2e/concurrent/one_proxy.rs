@@ -1,4 +1,4 @@
-//! Sites with one proxy, which has nobody to keep its pins while it is replaced.
+//! Sites with one proxy, whose pins must survive the replacement of its pod.
 
 use futures_util::future::join_all;
 use serde_json::json;
