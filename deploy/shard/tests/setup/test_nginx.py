@@ -1,6 +1,7 @@
 """The steps that edit nginx's configuration."""
 
 from roompin_shard import marks
+from roompin_shard.options import LocalProxy
 from roompin_shard.steps import bridge, client_address, connections
 from support import OWN, SITE, ShardTest
 
@@ -108,6 +109,23 @@ class Connections(ShardTest):
         self.assertRegex(text, "\tworker_connections 8192;  # .*\n}\nworker_rlimit_nofile 16384;  # ")
         self.write(MAIN, text)
         self.assertEqual((self.plan(connections), self.notes), ({}, ""))
+
+    def test_local_proxy_doubles_the_limits_also_after_an_earlier_setup(self) -> None:
+        self.write(MAIN, self.plan(connections)[MAIN])
+        text = self.plan(connections, local=LocalProxy())[MAIN]
+        self.assertRegex(text, "\tworker_connections 16384;  # .*was 768.*\n}\nworker_rlimit_nofile 32768;  # .*\nhttp")
+
+    def test_own_limit_that_is_too_low_for_a_local_proxy_is_reported_but_gets_enough_files(self) -> None:
+        original = self.read(MAIN)
+        for limit, note in [(4000, "limit of 4000 is kept.*16384;.*32768;"), (7999, "7999 is kept"), (8000, "^$")]:
+            self.write(MAIN, original.replace("768", str(limit)))
+            self.assertIn(f"worker_rlimit_nofile {2 * limit};", self.plan(connections, local=LocalProxy())[MAIN])
+            self.assertRegex(self.notes, note)
+
+    def test_own_file_limit_that_is_too_low_for_a_local_proxy_is_reported(self) -> None:
+        self.replace(MAIN, "http {", "worker_rlimit_nofile 7999;\nhttp {")
+        self.plan(connections, local=LocalProxy())
+        self.assertIn("your limit of 7999 is kept", self.notes)
 
     def test_limit_that_was_changed_later_survives_undo(self):
         text = self.plan(connections)[MAIN].replace("8192;", "18192;")

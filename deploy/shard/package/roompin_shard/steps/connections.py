@@ -14,6 +14,8 @@ CONNECTIONS = 8192
 MIN_CONNECTIONS = 4000
 # A connection can also have a static or temporary file open.
 FILES_PER_CONNECTION = 2
+# With a proxy on this machine, each WebSocket passes through nginx twice.
+LOCAL_PROXY_FACTOR = 2
 
 
 def plan(shard: Shard) -> None:
@@ -23,35 +25,40 @@ def plan(shard: Shard) -> None:
         # The step `client-address` reports a site that nginx does not serve.
         return
 
+    factor = LOCAL_PROXY_FACTOR if shard.options.local else 1
     try:
         for events in shard.nginx.root.all("events"):
-            _raise_limits(shard.nginx.root, events)
+            _raise_limits(shard.nginx.root, events, factor)
     except Problem as problem:
         shard.notes.append(
             f"{problem} nginx may refuse the participants of a failed shard, unless it has `worker_connections "
-            f"{CONNECTIONS};` and `worker_rlimit_nofile {CONNECTIONS * FILES_PER_CONNECTION};`."
+            f"{CONNECTIONS * factor};` and `worker_rlimit_nofile {CONNECTIONS * factor * FILES_PER_CONNECTION};`."
         )
 
 
-def _raise_limits(root: Directive, events: Directive) -> None:
+def _raise_limits(root: Directive, events: Directive, factor: int) -> None:
     limits = events.all("worker_connections")
     if not limits:
         raise Problem(f"{events.where}: this block sets no limit, and the default is low.")
 
     if limits[0].value == str(DEBIAN_CONNECTIONS):
-        limits[0].replace_number(CONNECTIONS)
-        connections = CONNECTIONS
+        connections = CONNECTIONS * factor
+        limits[0].replace_number(connections)
     else:
-        connections = _sufficient_value(limits[0])
+        connections = _sufficient_value(limits[0], MIN_CONNECTIONS)
 
     # Without this directive, a worker has systemd's limit of 1,024 files.
     if file_limits := root.all("worker_rlimit_nofile"):
-        _sufficient_value(file_limits[0])
+        _sufficient_value(file_limits[0], MIN_CONNECTIONS * factor)
     else:
         events.add_after(f"worker_rlimit_nofile {connections * FILES_PER_CONNECTION};")
 
+    # This check comes last, because a limit that is too low only for a local proxy still needs its files.
+    if connections < MIN_CONNECTIONS * factor:
+        raise Problem(f"{limits[0].where}: your limit of {connections} is kept.")
 
-def _sufficient_value(limit: Directive) -> int:
-    if not limit.value.isdecimal() or int(limit.value) < MIN_CONNECTIONS:
+
+def _sufficient_value(limit: Directive, minimum: int) -> int:
+    if not limit.value.isdecimal() or int(limit.value) < minimum:
         raise Problem(f"{limit.where}: your limit of {limit.value} is kept.")
     return int(limit.value)
