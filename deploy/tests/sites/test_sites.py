@@ -1,12 +1,16 @@
 """Tests the nginx configuration of a Debian or Compose host with the proxy. Needs the namespaces of .ci/test/fronts."""
 
 import os
+import re
 import socket
+import ssl
 import subprocess
 import time
 from contextlib import ExitStack
 from pathlib import Path
+from urllib.parse import urlsplit
 
+from roompin_shard.shard import SITE_FILE
 from roompin_shard.steps import client_address, front
 from support import SITE
 from test_two_machines import MachineTest
@@ -30,6 +34,21 @@ RESTRICTIONS = [
     "routes: [{ path: /http-bind, allow: [192.0.2.0/24] }]",
     "routes: [{ path: /http-bind, respond: 403 }]",
 ]
+
+# The site's own locations. The first one has no Content-Length, so each of nginx's reads reaches the client as a chunk.
+LOCATIONS = """
+location = /large { root .; default_type text/html; ssi on; add_header Cache-Control no-store; }
+location = /echo {
+    proxy_pass http://127.0.0.1:5281/xmpp-websocket; proxy_http_version 1.1;
+    proxy_set_header Upgrade $http_upgrade; proxy_set_header Connection upgrade;
+}
+"""
+# nginx does not start if a location inherits one of these sizes, and has a larger buffer.
+OWN_BUFFERS = "proxy_busy_buffers_size 8k; proxy_temp_file_write_size 8k; proxy_max_temp_file_size 8k;"
+UPGRADE = (
+    "Connection: Upgrade\r\nUpgrade: websocket\r\n"
+    "Sec-WebSocket-Version: 13\r\nSec-WebSocket-Key: AAAAAAAAAAAAAAAAAAAAAA==\r\n"
+)
 
 
 def run(command: str) -> None:
@@ -71,13 +90,14 @@ class Host(MachineTest):
     def start(self, stack, *command, **options):
         process = stack.enter_context(subprocess.Popen(["setpriv", "--pdeathsig", "KILL", *command], **options))
         stack.callback(process.kill)
+        return process
 
     def start_nginx(self, http):
         paths = "".join(f"{it}_temp_path temp;" for it in ("client_body", "proxy", "fastcgi", "uwsgi", "scgi"))
-        main = f"daemon off; master_process off; pid pid; events {{}} http {{ access_log off; {paths} {http} }}"
-        self.write("nginx/nginx.conf", main)
+        http = f"access_log off; {paths} {OWN_BUFFERS} {http}"
+        self.write("nginx/nginx.conf", f"daemon off; master_process off; pid pid; events {{}} http {{ {http} }}")
         command = ["nginx", "-p", self.etc, "-e", "stderr", "-c", "nginx/nginx.conf"]
-        self.start(self.enterContext(ExitStack()), *command)
+        self.nginx = self.start(self.enterContext(ExitStack()), *command)
 
     def configure(self, settings):
         self.write("proxy.yaml", f"{self.proxy_config}\nlog: {{ level: error, access: off }}\n{settings}\n")
@@ -128,7 +148,50 @@ class Fallback:
         self.assertEqual(status(self.url), 503)
 
 
-class Debian(Fallback, Host):
+class Buffers:
+    """The tests of what nginx allocates for a request to the proxy."""
+
+    def request(self, target: str, headers: str) -> socket.socket:
+        url = urlsplit(self.url)
+        connection = socket.create_connection((url.hostname, url.port or 443), TIMEOUT, (CLIENT, 0))
+        if url.scheme == "https":
+            context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
+            context.load_verify_locations(self.etc / "ca.crt")
+            connection = context.wrap_socket(connection, server_hostname="meet.test")
+        self.enterContext(connection).sendall(f"GET {target} HTTP/1.1\r\nHost: meet.test\r\n{headers}\r\n".encode())
+        return connection
+
+    def open_websocket(self) -> None:
+        self.assertRegex(self.request("/echo?room=standup", UPGRADE).recv(4096), b"^HTTP/1.1 101 ")
+
+    def allocated_kib(self) -> int:
+        return int(Path(f"/proc/{self.nginx.pid}/status").read_text().partition("VmData:")[2].split()[0])
+
+    def test_file_is_forwarded_in_large_pieces(self) -> None:
+        self.write("large", "x" * 8_000_000)
+        self.start_proxy()
+        self.wait_for(200, self.url)
+
+        with self.request("/large", "Connection: close\r\n").makefile("rb") as response:
+            chunks = re.findall(rb"\r\n(x+)", response.read().partition(b"\r\n\r\n")[2])
+        self.assertEqual(sum(map(len, chunks)), 8_000_000)
+        self.assertGreater(max(map(len, chunks)), 32 * 1024)
+
+    def test_websocket_opens_without_the_proxy_and_gets_no_large_buffers_with_it(self) -> None:
+        stub = (PROXY.with_name("roompin-loadtest"), "stub", "--name", "a", "--listen", "127.0.0.1:5281")
+        self.start(self.enterContext(ExitStack()), *stub, stdout=subprocess.DEVNULL)
+        self.wait_for(200, "http://127.0.0.1:5281/", "127.0.0.1")
+        self.wait_for(200, self.url)
+        self.open_websocket()
+
+        self.start_proxy()
+        count, before = 30, self.allocated_kib()
+        for _ in range(count):
+            self.open_websocket()
+        self.assertLess((self.allocated_kib() - before) / count, 2 * 64)
+
+
+class Debian(Fallback, Buffers, Host):
     url = "https://127.0.0.1/http-bind?room=standup"
     proxy_config = (
         "listen: 127.0.0.1:8482\nshards: { static: [{ name: a, address: '127.0.0.1:8443' }], tls: { verify: false } }"
@@ -142,6 +205,7 @@ class Debian(Fallback, Host):
         for path, file in ({it.path: it.after for it in shard.workspace.changes()} | shard.generated_files()).items():
             self.write(path, file.text.replace("/var/log/nginx", str(self.etc)))
 
+        self.write(SITE_FILE, self.read(SITE_FILE) + LOCATIONS)
         prosody = "server { listen 127.0.0.1:5280; return 200; }"
         self.start_nginx(f"include conf.d/*.conf; include {self.etc / SITE}; {prosody}")
 
@@ -153,24 +217,30 @@ class ComposeHost(Host):
 
     def setUp(self):
         super().setUp()
-        # The entry point's last lines would start Jitsi's image.
-        functions = (ROOT / "deploy/compose/start").read_text().partition('\n"prepare_')[0]
-        script = f"""{functions}
-            name_servers() {{ echo 127.0.0.1; }}
+        self.run_script(f"""
             relays_challenges='' redirects=''
             http_configuration >nginx/http.conf
             ROOMPIN_PROXY={PROXY_CONTAINER} site_configuration >nginx/meet.conf
-            sed -i s/roompin-of-test/{PROXY_CONTAINER}/ nginx/http.conf"""
-        variables = {"ROOMPIN_PROXY": "roompin-of-test", "ROOMPIN_PEER": self.peer}
-        subprocess.run(["sh", "-c", script], cwd=self.etc, env={**os.environ, **variables}, check=True)
+            sed -i s/roompin-of-test/{PROXY_CONTAINER}/ nginx/http.conf""")
 
-        self.write("nginx/meet.conf", self.read("nginx/meet.conf") + "location / { return 200; }")
+        self.write("nginx/meet.conf", self.read("nginx/meet.conf") + LOCATIONS + "location / { return 200; }")
         upgrade = "map $http_upgrade $connection_upgrade { default upgrade; '' close; }"
         self.start_nginx(f"{upgrade} include http.conf; server {{ listen 8000; include meet.conf; }}")
 
+    def run_script(self, script: str) -> str:
+        """Runs a script with the entry point's functions, and returns its output."""
+        # The entry point's last lines would start Jitsi's image.
+        functions = (ROOT / "deploy/compose/start").read_text().partition('\n"prepare_')[0]
+        functions = re.sub("/tmp/|/defaults/", "", functions)
+        script = f"{functions}\nname_servers() {{ echo 127.0.0.1; }}\n{script}"
+        variables = {**os.environ, "ROOMPIN_PROXY": "roompin-of-test", "ROOMPIN_PEER": self.peer}
+        return subprocess.check_output(["sh", "-c", script], cwd=self.etc, env=variables, text=True)
 
-class Compose(Fallback, ComposeHost):
-    pass
+
+class Compose(Fallback, Buffers, ComposeHost):
+    def test_worker_has_four_connections_for_each_of_4096_websockets(self) -> None:
+        self.write("meet.conf", "include /config/nginx-custom/*.conf;")
+        self.assertEqual(int(self.run_script("prepare_web; printenv NGINX_WORKER_CONNECTIONS")), 4 * 4096)
 
 
 class ComposePair(ComposeHost):

@@ -33,6 +33,12 @@ _FORWARD = [
     "limit_req zone=roompin_requests; limit_conn roompin_connections 1;",
     "gzip off; ssi off; sub_filter roompin roompin; expires off; add_header Roompin '';",
 ]
+# With nginx's default of 4 KiB, a file costs many more system calls. Only the first size has an effect, but nginx does
+# not start unless the others fit it, and they could be inherited.
+_FILE_BUFFERS = [
+    "proxy_buffer_size 64k; proxy_buffers 4 64k;",
+    "proxy_busy_buffers_size 64k; proxy_temp_file_write_size 64k; proxy_max_temp_file_size 0;",
+]
 
 
 def plan(shard: Shard) -> None:
@@ -57,20 +63,29 @@ def plan(shard: Shard) -> None:
 
 
 def _site(ports: Ports) -> list[str]:
+    to_proxy = [
+        "proxy_pass http://$roompin_upstream$request_uri;",
+        "proxy_next_upstream error;",
+        "error_log /var/log/nginx/error.log crit;  # While the proxy is down, each error would contain a token.",
+        f"proxy_redirect https://$host:{ports.shard}/ https://$host/;",
+        *_FORWARD,
+    ]
+
     return [
+        # The other machine uses this port too, and the site's own rules and redirects depend on `$scheme`.
         f"listen {ports.shard} ssl;",
         f"listen {ports.peer} ssl;",
         "if ($roompin_upstream = refuse) { return 444; }",
         "if ($roompin_upstream) { rewrite ^ roompin last; }",
-        "# No client can request this location, because its name has no slash.",
+        "# No client can request these locations, because their names have no slash.",
         *_block(
             "location = roompin",
-            "proxy_pass http://$roompin_upstream$request_uri;",
-            "proxy_next_upstream error;",
-            "error_log /var/log/nginx/error.log crit;  # While the proxy is down, each error would contain a token.",
-            f"proxy_redirect https://$host:{ports.shard}/ https://$host/;",
-            *_FORWARD,
+            "# A WebSocket would hold two large buffers for as long as it is open.",
+            "if ($http_upgrade) { rewrite ^ roompin-websocket last; }",
+            *_FILE_BUFFERS,
+            *to_proxy,
         ),
+        *_block("location = roompin-websocket", *to_proxy),
     ]
 
 
