@@ -151,6 +151,9 @@ class Fallback:
 class Buffers:
     """The tests of what nginx allocates for a request to the proxy."""
 
+    # The approximate memory of a WebSocket with small buffers. It depends on the TLS library.
+    websocket_kib: int
+
     def request(self, target: str, headers: str) -> socket.socket:
         url = urlsplit(self.url)
         connection = socket.create_connection((url.hostname, url.port or 443), TIMEOUT, (CLIENT, 0))
@@ -188,10 +191,11 @@ class Buffers:
         count, before = 30, self.allocated_kib()
         for _ in range(count):
             self.open_websocket()
-        self.assertLess((self.allocated_kib() - before) / count, 2 * 64)
+        self.assertLess((self.allocated_kib() - before) / count, self.websocket_kib + 64)
 
 
 class Debian(Fallback, Buffers, Host):
+    websocket_kib = 110
     url = "https://127.0.0.1/http-bind?room=standup"
     proxy_config = (
         "listen: 127.0.0.1:8482\nshards: { static: [{ name: a, address: '127.0.0.1:8443' }], tls: { verify: false } }"
@@ -238,6 +242,8 @@ class ComposeHost(Host):
 
 
 class Compose(Fallback, Buffers, ComposeHost):
+    websocket_kib = 50
+
     def test_worker_has_four_connections_for_each_of_4096_websockets(self) -> None:
         self.write("meet.conf", "include /config/nginx-custom/*.conf;")
         self.assertEqual(int(self.run_script("prepare_web; printenv NGINX_WORKER_CONNECTIONS")), 4 * 4096)
