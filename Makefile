@@ -229,13 +229,13 @@ rejoin-script: ## Regenerate deploy/shard/rejoin.js from its parts in deploy/sha
 	deploy/shard/script/bundle > deploy/shard/rejoin.js
 
 bench: build-tools bench-tools ## Compare both builds with HAProxy and write target/report/index.html (20 minutes after the builds)
-	$(CARGO) build --release --package proxy --package loadtest --package bare-pingora
+	$(CARGO) build --release --package proxy --package loadtest
 	$(if $(PROXY),,.ci/pgo $(LOADTEST))
 	@mkdir -p target/report && rm -f target/report/*.json
 	@# Each of the thousands of idle tunnels needs file descriptors. If the benchmark fails, the report is written before make fails.
 	@ulimit -n "$$(ulimit -Hn)"; failed=0; \
 	$(LOADTEST) versus haproxy --proxy $(or $(PROXY),target/pgo/roompin-proxy) --plain $(TARGET)/release/roompin-proxy \
-	--pingora $(TARGET)/release/bare-pingora $(VERSUS) --json target/report/versus.json --markdown target/report/versus.md || failed=$$?; \
+	$(VERSUS) --json target/report/versus.json --markdown target/report/versus.md || failed=$$?; \
 	$(LOADTEST) report target/report/*.json --out target/report/index.html && exit $$failed
 
 bench-all: bench ## Like bench, followed by the benchmarks of joining, abuse, media, many shards and failures (30 minutes more)

@@ -101,8 +101,6 @@ pub(crate) enum Proxy {
     /// HAProxy, with one of the templates in [`haproxy`].
     Haproxy(PathBuf, &'static str),
     Nginx(PathBuf),
-    /// The minimal proxy in `loadtest/pingora`.
-    Pingora(PathBuf),
     /// A deliberately broken proxy that reads Roompin's configuration.
     Random,
 }
@@ -190,16 +188,13 @@ impl Fleet {
         let (host, name) = (self.hosts[number - 1].clone(), Self::name(number));
         let config = self.configure(number)?;
         let mut command = match &self.proxy {
-            Proxy::Roompin(binary) | Proxy::Haproxy(binary, _) | Proxy::Nginx(binary) | Proxy::Pingora(binary) => {
-                self.command(binary)
-            }
+            Proxy::Roompin(binary) | Proxy::Haproxy(binary, _) | Proxy::Nginx(binary) => self.command(binary),
             Proxy::Random => self.command(&env::current_exe()?),
         };
         match &self.proxy {
             Proxy::Roompin(_) => command.args(["run", "--config"]),
             Proxy::Haproxy(..) => command.args(["-db", "-L", &name, "-f"]),
             Proxy::Nginx(_) => command.args(["-e", "stderr", "-p"]).arg(self.dir.path()).arg("-c"),
-            Proxy::Pingora(_) => &mut command,
             Proxy::Random => command.args(["random-proxy", "run", "--config"]),
         };
         command.arg(&config).envs(self.environment.iter().copied());
@@ -209,7 +204,7 @@ impl Fleet {
             Child::start(&name, command)
         });
         let ready = match &self.proxy {
-            Proxy::Haproxy(..) | Proxy::Nginx(_) | Proxy::Pingora(_) => {
+            Proxy::Haproxy(..) | Proxy::Nginx(_) => {
                 format!("http://{}{}", host.serve, haproxy::READY_PATH)
             }
             Proxy::Roompin(_) | Proxy::Random => format!("http://{}/readyz", host.admin),

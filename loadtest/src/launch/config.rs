@@ -2,8 +2,6 @@
 
 use std::{fmt::Write as _, fs, io, path::PathBuf};
 
-use serde_json::json;
-
 use super::{Fleet, Host, Proxy, Shard, ShardState};
 use crate::haproxy::{self, TemplateValues};
 
@@ -15,7 +13,6 @@ impl Fleet {
         let (file, text) = match self.proxy {
             Proxy::Haproxy(_, template) => (self.file(number, "cfg"), self.haproxy(number, template)),
             Proxy::Nginx(_) => (self.file(number, "conf"), self.nginx(number)),
-            Proxy::Pingora(_) => (self.file(number, "json"), self.pingora(number)),
             Proxy::Roompin(_) | Proxy::Random => (self.file(number, "yaml"), self.roompin(number)),
         };
         fs::write(&file, text)?;
@@ -95,13 +92,6 @@ impl Fleet {
             let _ = writeln!(front, "    log {target} local0\n    option httplog");
         }
         format!("{before}{front}{after}{turn_section}")
-    }
-
-    fn pingora(&self, number: usize) -> String {
-        let Host { serve, secure, .. } = &self.hosts[number - 1];
-        let shards: Vec<_> = self.shards.iter().map(|shard| (shard.name(), shard.address)).collect();
-
-        json!({"listen": serve, "listen_tls": secure, "certificate": self.certificate, "shards": shards}).to_string()
     }
 
     fn nginx(&self, number: usize) -> String {

@@ -43,9 +43,9 @@ pub(crate) struct Options {
     /// Also measure this Roompin binary, which is built without profile-guided optimisation
     #[arg(long, value_name = "PATH", conflicts_with_all = ["baseline", "train"])]
     pub(super) plain: Option<PathBuf>,
-    /// Also measure this bare-pingora binary, which is the limit for the rows of pingora
-    #[arg(long, value_name = "PATH", conflicts_with_all = ["baseline", "train"])]
-    pub(super) pingora: Option<PathBuf>,
+    /// Ignored; accepted for scripts that were written for 0.4.0
+    #[arg(long = "pingora", hide = true)]
+    _pingora: Option<PathBuf>,
     /// Path to the HAProxy binary
     #[arg(long, value_name = "PATH", env = "HAPROXY", default_value = "/usr/sbin/haproxy")]
     pub(super) haproxy: PathBuf,

@@ -11,7 +11,6 @@ use tokio::process::Command;
 
 use super::{
     Options,
-    result::RequestKind,
     workloads::{SPLITS_LABEL, Workload},
 };
 use crate::{
@@ -23,7 +22,6 @@ use crate::{
 /// IDs of the subjects that have their own column in the summary table.
 pub(super) const BASELINE_ID: &str = "roompin-baseline";
 pub(super) const PLAIN_ID: &str = "roompin-plain";
-pub(super) const PINGORA_ID: &str = "pingora";
 pub(super) const NGINX_ID: &str = "nginx";
 pub(super) const TUNED_ID: &str = "haproxy-tuned";
 pub(super) const HASH_ONLY_ID: &str = "haproxy-hash-only";
@@ -64,8 +62,6 @@ impl Subject {
     /// Returns whether the proxy is measured under a workload.
     pub(super) fn runs(&self, workload: Workload) -> bool {
         match workload {
-            Workload::Requests(RequestKind { pingora: true, .. }) => self.load,
-            _ if self.id == PINGORA_ID => false,
             Workload::Turn => self.load && self.turn,
             _ => self.load,
         }
@@ -109,11 +105,6 @@ pub(super) async fn select(options: &Options) -> anyhow::Result<Vec<Subject>> {
         let nginx = nginx.replace("nginx version: nginx/", "nginx ");
         let subject = Subject::new(NGINX_ID, nginx.clone(), nginx, Proxy::Nginx(options.nginx.clone()))?;
         subjects.push(Subject { memory: false, turn: false, ..subject });
-    }
-    if let Some(binary) = &options.pingora {
-        let name = "bare pingora".to_owned();
-        let subject = Subject::new(PINGORA_ID, name.clone(), name, Proxy::Pingora(binary.clone()))?;
-        subjects.push(Subject { memory: false, ..subject });
     }
     Ok(subjects)
 }

@@ -5,7 +5,7 @@ use super::{
     result::{ShardChange, SubjectRun, VersusRun},
     rows::Better,
     splits::{GAPS_MS, TYPICAL_REPLICAS},
-    subjects::{BASELINE_ID, HAPROXY_ID_PREFIX, HASH_ONLY_ID, KUBERNETES_ID, NGINX_ID, PINGORA_ID, PLAIN_ID, TUNED_ID},
+    subjects::{BASELINE_ID, HAPROXY_ID_PREFIX, HASH_ONLY_ID, KUBERNETES_ID, NGINX_ID, PLAIN_ID, TUNED_ID},
     workloads::{Idle, Workload},
 };
 use crate::{
@@ -65,7 +65,7 @@ impl VersusRun {
         let mut speed = Table::new(["", "Roompin"].into_iter().chain(headings));
         speed.add_section("Operations per second on one core", self.throughput_rows());
         speed.add_section("Process memory (RSS), KiB", self.memory_rows());
-        let tables = [speed, self.pingora_table(), self.split_table()];
+        let tables = [speed, self.split_table()];
         tables.iter().filter(|table| !table.rows.is_empty()).map(render).collect::<Vec<_>>().join("\n\n")
     }
 
@@ -149,27 +149,6 @@ impl VersusRun {
         let configurations = self.subjects.iter().filter(|subject| subject.id.starts_with(prefix));
         let measured = configurations.filter_map(|other| Some((gain(median(&values(other))?), other)));
         measured.max_by(|a, b| a.0.total_cmp(&b.0)).map(|(_, best)| best)
-    }
-
-    /// Compares bare pingora with HAProxy, and with the build of Roompin that is compiled in the same way.
-    fn pingora_table(&self) -> Table {
-        let mut table = Table::new(["The limit of pingora", "Bare pingora", "Bare ÷ HAProxy", "Plain build ÷ bare"]);
-        let plain = self.subject(PLAIN_ID).or(self.subjects.first());
-        let Some((bare, plain)) = self.subject(PINGORA_ID).zip(plain) else { return table };
-
-        let row = |workload: Workload| {
-            let rates = bare.rates(workload);
-            let haproxy = self.best(HAPROXY_ID_PREFIX, Better::Higher, &|subject| subject.rates(workload))?;
-
-            Some(vec![
-                Cell::text(workload.label()),
-                Cell::number(format_number(median(&rates)?)),
-                ratio_cell(Better::Higher, &rates, &haproxy.rates(workload)),
-                ratio_cell(Better::Higher, &plain.rates(workload), &rates),
-            ])
-        };
-        table.rows.extend(self.workloads().into_iter().filter_map(row));
-        table
     }
 
     fn throughput_rows(&self) -> Vec<Vec<Cell>> {

@@ -33,12 +33,11 @@ fn output_text(output: &Output) -> String {
 }
 
 /// Returns the path of the proxy binary, after bringing it up to date. Cargo does not do that for another package's tests.
-/// `bare-pingora` is built into the same directory.
 fn proxy() -> PathBuf {
     static PROXY: LazyLock<PathBuf> = LazyLock::new(|| {
         // With a test target, the dependencies have the features of `cargo test --workspace`, whose build is reused.
         let mut build = Command::new(env!("CARGO"));
-        build.args(["build", "--workspace", "--bin", "roompin-proxy", "--bin", "bare-pingora"]);
+        build.args(["build", "--workspace", "--bin", "roompin-proxy"]);
         build.args(["--test", "simulation", "--message-format", "json"]);
         build.args((!cfg!(debug_assertions)).then_some("--release"));
 

@@ -101,18 +101,11 @@ fn only_selected_rows_are_measured() {
 }
 
 #[test]
-fn plain_build_and_bare_pingora_get_their_own_ratios() {
-    let pingora = proxy().with_file_name("bare-pingora");
-    let output = run(
-        "versus haproxy --quick --rows pingora --rows trips --summary-only --proxy",
-        &[&proxy(), &"--plain", &proxy(), &"--pingora", &pingora],
-    );
+fn plain_build_gets_its_own_ratios() {
+    let output = run("versus haproxy --quick --rows pingora --summary-only --proxy", &[&proxy(), &"--plain", &proxy()]);
     let text = output_text(&output);
     assert!(output.status.success(), "{text}");
-
-    let (speed, limit) = text.split_once("The limit of pingora").expect(&text);
-    assert!(speed.contains("Plain build ÷ HAProxy") && speed.contains("WebSocket round trips"), "{text}");
-    assert!(limit.contains("HTTP/2, small response, TLS, pingora") && !limit.contains("WebSocket"), "{text}");
+    assert!(text.contains("Plain build ÷ HAProxy") && text.contains("HTTP/2, small response, TLS, pingora"), "{text}");
 }
 
 #[test]
