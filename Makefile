@@ -67,7 +67,7 @@ FUZZ = PATH="$$PWD/target/fuzz-venv/bin:$$PATH" $(CARGO) +nightly fuzz
 # Debian packages, in the notation of .ci/need.
 PYTHON_MODULES = $(foreach module,$(1),/usr/lib/python3/dist-packages/$(module):python3-$(basename $(module)))
 BUILD_PACKAGES = cc:build-essential cmake openssl
-BENCH_PACKAGES = haproxy taskset:util-linux ip:iproute2 nginx turnserver:coturn \
+BENCH_PACKAGES = haproxy taskset:util-linux ip:iproute2 nginx python3 turnserver:coturn \
 	/usr/lib/nginx/modules/ngx_stream_module.so:libnginx-mod-stream
 CLOUD_PACKAGES = hcloud:hcloud-cli jq curl shellcheck unshare:util-linux ip:iproute2 \
 	$(call PYTHON_MODULES,configobj jinja2 jsonpatch.py jsonschema oauthlib requests serial yaml)
@@ -228,7 +228,7 @@ manifest: ## Regenerate deploy/install.yaml from the kustomization (needs kubect
 rejoin-script: ## Regenerate deploy/shard/rejoin.js from its parts in deploy/shard/script
 	deploy/shard/script/bundle > deploy/shard/rejoin.js
 
-bench: build-tools bench-tools ## Compare both builds with HAProxy and write target/report/index.html (20 minutes after the builds)
+bench: build-tools bench-tools ## Compare both builds with HAProxy and write target/report/index.html (25 minutes after the builds)
 	$(CARGO) build --release --package proxy --package loadtest
 	$(if $(PROXY),,.ci/pgo $(LOADTEST))
 	@mkdir -p target/report && rm -f target/report/*.json

@@ -149,6 +149,9 @@ struct StubArgs {
     /// Serve the feed of the shard module with made-up meetings, under the key roompin-loadtest-stub-shard-feed
     #[arg(long)]
     feed: bool,
+    /// Serve a generated application of 5 MB with the headers and compression of Jitsi's nginx
+    #[arg(long)]
+    application: bool,
     /// Delay each response, including WebSocket handshakes, to simulate a real shard's latency
     #[arg(long, value_name = "TIME", value_parser = duration)]
     delay: Option<Duration>,
@@ -262,6 +265,9 @@ impl StubArgs {
         let shard = StubShard::start_with(&self.name, self.listen, options).await?;
         shard.set_delay(self.delay.unwrap_or_default());
         shard.set_feed(self.feed);
+        if self.application {
+            shard.serve_application();
+        }
         let agent = shard.agent_addr().map(|agent| format!(", agent {agent}")).unwrap_or_default();
         print(&format!("{} serves http://{}{agent}", shard.name, shard.addr))?;
         interrupted.await;

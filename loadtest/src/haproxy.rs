@@ -23,6 +23,12 @@ pub(crate) const TUNED_FOR_LARGE_BODIES: &str = concat!(
     include_str!("../haproxy/stick-table.cfg.in"),
     include_str!("../haproxy/large-bodies.cfg.in")
 );
+/// [`TUNED`] with a cache for the application's files.
+pub(crate) const TUNED_WITH_CACHE: &str = concat!(
+    include_str!("../haproxy/hash.cfg.in"),
+    include_str!("../haproxy/stick-table.cfg.in"),
+    include_str!("../haproxy/cache.cfg.in")
+);
 
 /// Maximum number of concurrent connections. Each tunnel needs two file descriptors, and processes are commonly limited
 /// to 20,000 descriptors.

@@ -40,6 +40,8 @@ use tokio::{
 
 use crate::haproxy;
 
+/// Template of nginx as a proxy in front of the shards.
+pub(crate) const NGINX_PROXY: &str = include_str!("../nginx/nginx.conf.in");
 /// Timeout for an admin request. It allows for a busy replica with millions of pins.
 const ADMIN_TIMEOUT: Duration = Duration::from_secs(10);
 /// Interval between checks of whether the replicas are connected to each other.
@@ -100,7 +102,8 @@ pub(crate) enum Proxy {
     Roompin(PathBuf),
     /// HAProxy, with one of the templates in [`haproxy`].
     Haproxy(PathBuf, &'static str),
-    Nginx(PathBuf),
+    /// nginx, with a template such as [`NGINX_PROXY`].
+    Nginx(PathBuf, &'static str),
     /// A deliberately broken proxy that reads Roompin's configuration.
     Random,
 }
@@ -114,6 +117,8 @@ pub(crate) struct Fleet {
     /// Hosts of the replicas, starting with `replica-1`.
     pub(crate) hosts: Vec<Host>,
     pub(crate) shards: Vec<Shard>,
+    /// Whether Roompin uses TLS to the shards.
+    pub(crate) shard_tls: bool,
     /// Whether the replicas form a cluster.
     pub(crate) peers: bool,
     /// Additional configuration. For Roompin, this is YAML in which `@NAME@` is replaced by the replica's name. For
@@ -159,6 +164,7 @@ impl Fleet {
             dir,
             hosts,
             shards,
+            shard_tls: false,
             peers,
             extra_config,
             table_size,
@@ -188,13 +194,13 @@ impl Fleet {
         let (host, name) = (self.hosts[number - 1].clone(), Self::name(number));
         let config = self.configure(number)?;
         let mut command = match &self.proxy {
-            Proxy::Roompin(binary) | Proxy::Haproxy(binary, _) | Proxy::Nginx(binary) => self.command(binary),
+            Proxy::Roompin(binary) | Proxy::Haproxy(binary, _) | Proxy::Nginx(binary, _) => self.command(binary),
             Proxy::Random => self.command(&env::current_exe()?),
         };
         match &self.proxy {
             Proxy::Roompin(_) => command.args(["run", "--config"]),
             Proxy::Haproxy(..) => command.args(["-db", "-L", &name, "-f"]),
-            Proxy::Nginx(_) => command.args(["-e", "stderr", "-p"]).arg(self.dir.path()).arg("-c"),
+            Proxy::Nginx(..) => command.args(["-e", "stderr", "-p"]).arg(self.dir.path()).arg("-c"),
             Proxy::Random => command.args(["random-proxy", "run", "--config"]),
         };
         command.arg(&config).envs(self.environment.iter().copied());
@@ -204,7 +210,7 @@ impl Fleet {
             Child::start(&name, command)
         });
         let ready = match &self.proxy {
-            Proxy::Haproxy(..) | Proxy::Nginx(_) => {
+            Proxy::Haproxy(..) | Proxy::Nginx(..) => {
                 format!("http://{}{}", host.serve, haproxy::READY_PATH)
             }
             Proxy::Roompin(_) | Proxy::Random => format!("http://{}/readyz", host.admin),
@@ -258,7 +264,7 @@ impl Fleet {
             let dropped = info.lines().find_map(|line| line.strip_prefix("DroppedLogs: ")?.trim().parse().ok());
             return dropped.context("HAProxy did not report DroppedLogs");
         }
-        if let Proxy::Nginx(_) = self.proxy {
+        if let Proxy::Nginx(..) = self.proxy {
             // nginx blocks instead of dropping lines.
             return Ok(0);
         }

@@ -107,6 +107,7 @@ fn versus(run: &VersusRun) -> Html {
             "and interquartile range of the rounds; "
             "green if Roompin is at least 5% better and red if it is 5% worse, unless the range includes 1."
         }
+        @if !run.sites.is_empty() { (run.site_table().html()) }
         @if run.subjects.iter().any(|subject| !subject.splits.is_empty()) { p { b { (run.splits_summary()) } } }
         dl { @for (what, value) in &method { dt { (what) } dd { (value) } } }
         pre { code { (run.command) } }

@@ -4,6 +4,7 @@
 //! proxy. Used by `roompin-loadtest stub`, the demo, and the proxy's integration tests.
 
 mod agent;
+pub(crate) mod application;
 mod echo;
 mod feed;
 pub mod ice;
@@ -23,7 +24,7 @@ use std::{
     collections::BTreeMap,
     io,
     net::SocketAddr,
-    sync::{Arc, atomic::Ordering::Relaxed},
+    sync::{Arc, LazyLock, atomic::Ordering::Relaxed},
     time::Duration,
 };
 
@@ -154,6 +155,12 @@ impl StubShard {
     /// Sets whether the stub serves the feed of the shard module.
     pub(crate) fn set_feed(&self, serve: bool) {
         self.state.settings().feed = serve;
+    }
+
+    /// Serves the [`application`] in place of the stub's own page. It is generated first, so that no request waits.
+    pub(crate) fn serve_application(&self) {
+        LazyLock::force(&application::FILES);
+        self.state.settings().application = true;
     }
 
     /// Stops the stub and closes all connections abruptly, as if it were killed. The port is free when this returns.

@@ -13,6 +13,7 @@ mod rounds;
 mod rows;
 mod shard_changes;
 pub(crate) mod shard_cost;
+mod site;
 mod splits;
 mod subjects;
 mod summary;
@@ -23,7 +24,7 @@ use std::{
     io::Write as _,
     net::{Ipv4Addr, SocketAddr},
     path::PathBuf,
-    time::{Duration, SystemTime},
+    time::SystemTime,
 };
 
 use cpu::Cores;
@@ -37,7 +38,8 @@ use workloads::{Idle, SMALL, Workload};
 use self::options::SHARDS;
 use crate::{
     launch::{
-        Coturn, Fleet, Proxy, Replica, Shard, certificate, kill_all, loopback_hosts, rsa_certificate, stub_processes,
+        Coturn, Fleet, Host, Proxy, Replica, Shard, certificate, kill_all, loopback_hosts, rsa_certificate,
+        stub_processes,
     },
     load::tls,
     machine::{Machine, cpu_features},
@@ -156,21 +158,27 @@ impl Bench {
         sections
     }
 
+    /// Returns the configuration of servers that run on the proxy's core, with the ECDSA certificate.
+    fn fleet(&self, proxy: Proxy, hosts: Vec<Host>, shards: &[Shard], config: &str) -> anyhow::Result<Fleet> {
+        let needs_tunables = self.is_amd && !matches!(proxy, Proxy::Roompin(_));
+        let environment = if needs_tunables { vec![AMD_TUNABLES] } else { Vec::new() };
+        let (core, certificate) = (self.cores.as_ref().map(|cores| cores.proxy), Some(self.certificate(false)));
+
+        Ok(Fleet { core, certificate, environment, ..Fleet::new(proxy, hosts, shards.to_vec(), config)? })
+    }
+
     /// Starts `count` replicas of a proxy and waits until they are ready and connected. Apart from the single worker
     /// thread, TLS and the setup, they use default settings.
     async fn start(&self, subject: usize, count: usize, setup: Setup) -> anyhow::Result<(Fleet, Vec<Replica>)> {
         let Subject { proxy, extra_config, host, .. } = &self.subjects[subject];
-        let needs_tunables = self.is_amd && !matches!(proxy, Proxy::Roompin(_));
-        let environment = if needs_tunables { vec![AMD_TUNABLES] } else { Vec::new() };
-        let core = self.cores.as_ref().map(|cores| cores.proxy);
         let Setup { access_log, rsa, large_bodies, closes_idle, turn, .. } = setup;
         let is_roompin = matches!(proxy, Proxy::Roompin(_));
         let sections = if is_roompin { self.sections(setup, extra_config) } else { String::new() };
 
         let hosts = if count == 1 { vec![host.clone()] } else { loopback_hosts(count)? };
-        let fleet = Fleet::new(proxy.clone(), hosts, self.shards.clone(), &format!("{extra_config}{sections}"))?;
+        let fleet = self.fleet(proxy.clone(), hosts, &self.shards, &format!("{extra_config}{sections}"))?;
         let certificate = Some(self.certificate(rsa));
-        let fleet = Fleet { core, certificate, access_log, large_bodies, closes_idle, turn, environment, ..fleet };
+        let fleet = Fleet { certificate, access_log, large_bodies, closes_idle, turn, ..fleet };
 
         let mut replicas = fleet.start_all().await?;
         if is_roompin && setup.follows_feeds && self.feed_key.is_some() {
@@ -200,7 +208,7 @@ pub(crate) async fn run(options: &Options) -> anyhow::Result<VersusRun> {
         Some(cores) => cores.vacate_proxy_core().await?,
         None => tracing::warn!("only one core is available, so the results are unreliable"),
     }
-    let (undelayed_stubs, shards) = stub_processes(SHARDS, Duration::ZERO).await?;
+    let (undelayed_stubs, shards) = stub_processes(SHARDS, &["--application"]).await?;
     let settings = options.settings(cores.as_ref())?;
     let mut runs: Vec<_> = (subjects.iter())
         .map(|Subject { id, name, version, .. }| SubjectRun {
@@ -217,7 +225,8 @@ pub(crate) async fn run(options: &Options) -> anyhow::Result<VersusRun> {
     let with_latency = !options.summary_only
         && [Workload::RoundTrips, Workload::Requests(SMALL)].iter().all(|needed| workloads.contains(needed));
     let load_levels = usize::from(!workloads.is_empty()) + usize::from(with_latency);
-    let steps = load_levels * settings.rounds + subjects.iter().map(steps_of).sum::<usize>();
+    let passes = load_levels + usize::from(options.measures_sites());
+    let steps = passes * settings.rounds + subjects.iter().map(steps_of).sum::<usize>();
     let mut bench = Bench {
         settings,
         subjects,
@@ -244,9 +253,11 @@ pub(crate) async fn run(options: &Options) -> anyhow::Result<VersusRun> {
         bench.peak_load(&workloads, !options.quick && !options.train, &mut runs).await?;
     }
     let half = if with_latency { Some(bench.half_load(&mut runs).await?) } else { None };
+    let sites = if options.measures_sites() { bench.sites(options).await? } else { Vec::new() };
     bench.memory(&idle, &mut runs).await?;
     drop(undelayed_stubs);
-    let (_delayed, mut shards) = stub_processes(SHARDS + 1, options.split_delay).await?;
+    let delay = format!("{}ms", options.split_delay.as_millis());
+    let (_delayed, mut shards) = stub_processes(SHARDS + 1, &["--delay", &delay]).await?;
     let spare = shards.remove(SHARDS);
     bench.shards = shards;
     for (run, (splits, shard_changes)) in runs.iter_mut().zip(bench.splits(spare).await?) {
@@ -260,6 +271,7 @@ pub(crate) async fn run(options: &Options) -> anyhow::Result<VersusRun> {
         settings: bench.settings,
         half,
         subjects: runs,
+        sites,
     })
 }
 

@@ -6,7 +6,6 @@ use std::{
     net::SocketAddr,
     path::{Path, PathBuf},
     process::{ExitStatus, Stdio},
-    time::Duration,
 };
 
 use anyhow::{Context, bail};
@@ -187,5 +186,5 @@ fn host(index: u16) -> std::io::Result<Host> {
 }
 
 async fn start_shard(shard: &Shard) -> anyhow::Result<Child> {
-    Ok(stub_process(&shard.name(), shard.address, Duration::ZERO).await?.0)
+    Ok(stub_process(&shard.name(), shard.address, &[]).await?.0)
 }

@@ -5,14 +5,12 @@ use std::{fmt::Write as _, fs, io, path::PathBuf};
 use super::{Fleet, Host, Proxy, Shard, ShardState};
 use crate::haproxy::{self, TemplateValues};
 
-const NGINX_TEMPLATE: &str = include_str!("../../nginx/nginx.conf.in");
-
 impl Fleet {
     /// Writes a replica's configuration.
     pub(crate) fn configure(&self, number: usize) -> io::Result<PathBuf> {
         let (file, text) = match self.proxy {
             Proxy::Haproxy(_, template) => (self.file(number, "cfg"), self.haproxy(number, template)),
-            Proxy::Nginx(_) => (self.file(number, "conf"), self.nginx(number)),
+            Proxy::Nginx(_, template) => (self.file(number, "conf"), self.nginx(number, template)),
             Proxy::Roompin(_) | Proxy::Random => (self.file(number, "yaml"), self.roompin(number)),
         };
         fs::write(&file, text)?;
@@ -39,6 +37,9 @@ impl Fleet {
                 format!(", state: {}", shard.state_name())
             };
             let _ = writeln!(text, "    - {{ name: {}, address: \"{}\"{state} }}", shard.name(), shard.address);
+        }
+        if self.shard_tls {
+            text.push_str("  tls: { verify: false, sni: localhost, alpn: [http/1.1] }\n");
         }
         let token = if admin.ip().is_loopback() { String::new() } else { format!(", token_file: \"{dir}/token\"") };
         let names = if self.lists_room_names { ", room_names: true" } else { "" };
@@ -94,13 +95,13 @@ impl Fleet {
         format!("{before}{front}{after}{turn_section}")
     }
 
-    fn nginx(&self, number: usize) -> String {
+    fn nginx(&self, number: usize, template: &str) -> String {
         let Host { serve, secure, .. } = &self.hosts[number - 1];
         let lines = |line: fn(&Shard) -> String| self.shards.iter().map(line).collect::<Vec<_>>().join("\n");
         let tls = self.certificate.as_ref().map_or_else(String::new, |file| {
             format!("listen {secure} ssl http2 backlog=4096; ssl_certificate {file:?}; ssl_certificate_key {file:?};")
         });
-        NGINX_TEMPLATE
+        template
             .replace(
                 "@ACCESS_LOG@",
                 if self.access_log { "/dev/stdout combined buffer=32k flush=100ms" } else { "off" },
@@ -119,7 +120,7 @@ mod tests {
     use std::net::SocketAddr;
 
     use super::{
-        super::{READY_TIMEOUT, certificate, loopback_hosts, stubs},
+        super::{NGINX_PROXY, READY_TIMEOUT, certificate, loopback_hosts, stubs},
         *,
     };
 
@@ -131,7 +132,7 @@ mod tests {
         let certificate = certificate().unwrap();
         let templates = [haproxy::KUBERNETES, haproxy::CONSISTENT_HASH, haproxy::TUNED_FOR_LARGE_BODIES];
         let haproxies = templates.map(|template| Proxy::Haproxy("haproxy".into(), template));
-        for proxy in haproxies.into_iter().chain([Proxy::Nginx("/usr/sbin/nginx".into())]) {
+        for proxy in haproxies.into_iter().chain([Proxy::Nginx("/usr/sbin/nginx".into(), NGINX_PROXY)]) {
             let fleet = Fleet::new(proxy, loopback_hosts(2).unwrap(), shards.clone(), "inter 500ms").unwrap();
             let fleet = Fleet { certificate: Some(certificate.path().to_owned()), access_log: true, ..fleet };
             let mut replicas = fleet.start_all().await.unwrap();

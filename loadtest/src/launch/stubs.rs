@@ -3,7 +3,6 @@
 use std::{
     env,
     net::{Ipv4Addr, SocketAddr},
-    time::Duration,
 };
 
 use tokio::process::Command;
@@ -22,21 +21,21 @@ pub(crate) async fn stubs(count: usize) -> anyhow::Result<(Vec<StubShard>, Vec<S
     Ok((stubs, shards))
 }
 
-/// Starts stub shards as child processes, so that they do not share the load generator's thread. They delay each
-/// response by `delay`.
-pub(crate) async fn stub_processes(count: usize, delay: Duration) -> anyhow::Result<(Vec<Child>, Vec<Shard>)> {
-    stub_processes_at(Ipv4Addr::LOCALHOST, count, delay).await
+/// Starts stub shards as child processes, so that they do not share the load generator's thread. `options` are
+/// further options of the `stub` command.
+pub(crate) async fn stub_processes(count: usize, options: &[&str]) -> anyhow::Result<(Vec<Child>, Vec<Shard>)> {
+    stub_processes_at(Ipv4Addr::LOCALHOST, count, options).await
 }
 
 /// Like [`stub_processes`], on the given address.
 pub(crate) async fn stub_processes_at(
     ip: Ipv4Addr,
     count: usize,
-    delay: Duration,
+    options: &[&str],
 ) -> anyhow::Result<(Vec<Child>, Vec<Shard>)> {
     let (mut processes, mut shards) = (Vec::new(), Vec::new());
     for number in 1..=count {
-        let (process, address) = stub_process(&format!("shard-{number}"), (ip, 0).into(), delay).await?;
+        let (process, address) = stub_process(&format!("shard-{number}"), (ip, 0).into(), options).await?;
         shards.push(Shard { number, address, state: ShardState::Ready });
         processes.push(process);
     }
@@ -47,14 +46,12 @@ pub(crate) async fn stub_processes_at(
 pub(crate) async fn stub_process(
     name: &str,
     listen: SocketAddr,
-    delay: Duration,
+    options: &[&str],
 ) -> anyhow::Result<(Child, SocketAddr)> {
     let mut command = Command::new(env::current_exe()?);
     // Omit the `X-Jitsi-Shard` header, so that every proxy under test incurs the cost of adding it.
     command.args(["stub", "--no-jitsi-header", "--feed", "--name", name, "--listen", &listen.to_string()]);
-    if !delay.is_zero() {
-        command.arg("--delay").arg(format!("{}ms", delay.as_millis()));
-    }
+    command.args(options);
 
     let mut process = Child::start(name, command)?;
     let address = process.ready(READY_TIMEOUT, async |output| address(output)).await?;

@@ -6,7 +6,7 @@ use anyhow::{Context, ensure};
 use bytes::Bytes;
 use futures_util::future::try_join_all;
 use h2::client::{Builder, SendRequest};
-use hyper::{Request, header::HeaderValue};
+use hyper::{HeaderMap, Request, header::HeaderValue};
 use rand::{RngExt, SeedableRng, rngs::StdRng};
 use rustls::ClientConfig;
 
@@ -121,21 +121,26 @@ pub(super) async fn get(
     url: String,
     expected_bytes: Option<usize>,
 ) -> anyhow::Result<HeaderValue> {
-    std::future::poll_fn(|context| connection.poll_ready(context)).await?;
-    let (response, _) = connection.send_request(Request::get(url).body(())?, true)?;
-
-    let (mut head, mut body) = response.await?.into_parts();
-    let shard = if head.status.is_success() { head.headers.remove(SHARD_HEADER) } else { None };
-    let shard =
-        shard.with_context(|| format!("expected a 2xx response from a stub shard, got status {}", head.status))?;
-
     let mut length = 0;
-    while let Some(data) = body.data().await {
-        let received = data?.len();
-        body.flow_control().release_capacity(received)?;
-        length += received;
-    }
+    let mut headers = send(connection, Request::get(url).body(())?, |data| length += data.len()).await?;
 
     ensure!(expected_bytes.is_none_or(|expected| expected == length), "unexpected body of {length} bytes");
-    Ok(shard)
+    headers.remove(SHARD_HEADER).context("the response is not from a stub shard")
+}
+
+/// Sends a request, checks the status of the response, passes its body to `receive`, and returns its headers.
+pub(super) async fn send(
+    connection: &mut SendRequest<Bytes>,
+    request: Request<()>,
+    mut receive: impl FnMut(&[u8]),
+) -> anyhow::Result<HeaderMap> {
+    std::future::poll_fn(|context| connection.poll_ready(context)).await?;
+    let (head, mut body) = connection.send_request(request, true)?.0.await?.into_parts();
+    ensure!(head.status.is_success(), "expected a 2xx response, got status {}", head.status);
+
+    while let Some(data) = body.data().await.transpose()? {
+        body.flow_control().release_capacity(data.len())?;
+        receive(&data);
+    }
+    Ok(head.headers)
 }

@@ -3,13 +3,16 @@
 //! A join is a full TLS handshake, the page and its files over HTTP/2, and a WebSocket on a second TLS connection that
 //! carries a login. Stub shards echo the login's messages.
 
-use std::{cell::RefCell, iter, sync::Arc};
+use std::{cell::RefCell, iter, net::SocketAddr, path::Path, sync::Arc};
 
 use anyhow::{Context, ensure};
 use bytes::Bytes;
 use futures_util::{SinkExt, StreamExt, future::try_join_all};
 use h2::client::SendRequest;
-use hyper::header::HeaderValue;
+use hyper::{
+    Request,
+    header::{CONTENT_ENCODING, HeaderValue},
+};
 use rustls::{ClientConfig, client::Resumption};
 use tokio::net::TcpStream;
 use tokio_rustls::client::TlsStream;
@@ -23,18 +26,20 @@ use crate::{
     http::Shards,
     result::RequestRun,
     runtime::one_thread,
-    stub::{RESPONSE_SIZE_PARAM, SHARD_HEADER},
+    stub::{
+        SHARD_HEADER,
+        application::{FILES, File},
+    },
     xmpp,
 };
 
-/// Sizes and numbers of the page's files, which total 5 MB.
-pub(crate) const PAGE: [(usize, usize); 4] = [(3_500_000, 1), (1_000_000, 1), (300_000, 1), (10_000, 20)];
 /// Sizes and numbers of the queries, presences and session descriptions with which a client enters a room.
 const STANZAS: [(&str, usize, usize); 3] = [("iq", 300, 12), ("presence", 800, 6), ("iq", 8_000, 2)];
 /// Number of consecutive joins that enter the same room.
 pub(super) const ROOM_SIZE: usize = 5;
 /// The smallest cache in which rustls keeps a server's session tickets.
 const SESSION_CACHE_SIZE: usize = 16;
+const USER_AGENT: &str = "Mozilla/5.0";
 
 /// Measures complete joins, with `plan.connections` in progress at a time. It counts each join as one request.
 pub(crate) async fn joins(plan: RequestPlan, watch: &Arc<Watch>) -> anyhow::Result<RequestRun> {
@@ -93,7 +98,7 @@ impl<'p> Browser<'p> {
         let http2_tls = Arc::new(http2_tls);
 
         let name = room_name(self.plan.seed, room);
-        let http2 = self.load_page(&name, &http2_tls).await?;
+        let http2 = load_page(self.plan.target, &name, &http2_tls).await?;
 
         let (socket, shard) = self.log_in(&name, tls).await?;
         let shard = self.shards.borrow_mut().id(shard.as_bytes()).context("too many shards")?;
@@ -101,26 +106,12 @@ impl<'p> Browser<'p> {
         Ok(Participant { room: name, http2, http2_tls, socket })
     }
 
-    async fn load_page(&self, room: &str, tls: &Arc<ClientConfig>) -> anyhow::Result<SendRequest<Bytes>> {
-        let target = self.plan.target;
-        let mut connection = http2::connect(target, tls).await?;
-        http2::get(&mut connection, format!("https://{target}/{room}"), None).await?;
-
-        let load_file = async |size| {
-            let url = format!("https://{target}/libs/_unlock?{RESPONSE_SIZE_PARAM}={size}");
-            http2::get(&mut connection.clone(), url, Some(size)).await
-        };
-        let sizes = PAGE.into_iter().flat_map(|(size, count)| iter::repeat_n(size, count));
-        try_join_all(sizes.map(load_file)).await?;
-        Ok(connection)
-    }
-
     /// Returns the WebSocket, and the name of its shard.
     async fn log_in(&self, room: &str, tls: ClientConfig) -> anyhow::Result<(Socket, HeaderValue)> {
         let target = self.plan.target;
         let mut request = format!("ws://{target}/xmpp-websocket?room={room}").into_client_request()?;
         request.headers_mut().insert("sec-websocket-protocol", HeaderValue::from_static("xmpp"));
-        request.headers_mut().insert("user-agent", HeaderValue::from_static("Mozilla/5.0"));
+        request.headers_mut().insert("user-agent", HeaderValue::from_static(USER_AGENT));
         let (mut socket, response) = client_async(request, tasks::connect(target, &Arc::new(tls)).await?).await?;
 
         for message in &self.login {
@@ -130,6 +121,32 @@ impl<'p> Browser<'p> {
         let shard = response.headers().get(SHARD_HEADER).context("the response is not from a stub shard")?;
         Ok((socket, shard.clone()))
     }
+}
+
+/// Loads a room's page and its files after a full TLS handshake, and closes the connection.
+pub(crate) async fn first_visit(target: SocketAddr, certificate: &Path) -> anyhow::Result<()> {
+    let mut tls = tls::client_config(certificate)?;
+    tls.alpn_protocols = vec![http2::ALPN.to_vec()];
+
+    tasks::with_timeout(tasks::IDLE_STEP_TIMEOUT, load_page(target, "class", &Arc::new(tls))).await.map(drop)
+}
+
+/// Opens a connection, loads a room's page and then all of its files at once, and checks their contents.
+async fn load_page(target: SocketAddr, room: &str, tls: &Arc<ClientConfig>) -> anyhow::Result<SendRequest<Bytes>> {
+    let (connection, page) = (http2::connect(target, tls).await?, format!("https://{target}/{room}"));
+    let load = async |file: &File, request: hyper::http::request::Builder| {
+        let request = request.header("user-agent", USER_AGENT).header("accept-encoding", "gzip, deflate, br, zstd");
+        let mut body = Vec::with_capacity(file.content.len());
+        let headers = http2::send(&mut connection.clone(), request.body(())?, |data| body.extend(data)).await?;
+
+        ensure!(file.matches(headers.get(CONTENT_ENCODING), &body), "{} has a wrong content or encoding", file.path);
+        Ok(())
+    };
+
+    load(&FILES[0], Request::get(&page)).await?;
+    let request = |file: &File| Request::get(format!("https://{target}/{}{}", file.path, file.query));
+    try_join_all(FILES[1..].iter().map(|file| load(file, request(file).header("referer", &page)))).await?;
+    Ok(connection)
 }
 
 /// Sends a message, and checks that the stub shard returns it.

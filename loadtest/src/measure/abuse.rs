@@ -146,7 +146,7 @@ pub(crate) async fn run(options: &Options, network: &Network) -> anyhow::Result<
 }
 
 async fn measure_latency(options: &Options) -> anyhow::Result<Vec<Phase>> {
-    let (_healthy, mut shards) = stub_processes(1, Duration::ZERO).await?;
+    let (_healthy, mut shards) = stub_processes(1, &[]).await?;
     let faulty = FaultyShard::start().await?;
     shards.push(Shard { number: 2, address: faulty.address, state: ShardState::Ready });
     let fleet = Fleet::new(Proxy::Roompin(options.proxy.clone()), loopback_hosts(1)?, shards, SETTINGS)?;

@@ -8,6 +8,7 @@ use hyper::{Method, Request, Response, StatusCode, body::Incoming, upgrade::OnUp
 use tokio::sync::mpsc;
 
 use super::{
+    application,
     feed::{self, FEED_HEADER},
     protocol::{HOLD_PARAM, JITSI_HEADER, MAX_RESPONSE_BYTES, RESPONSE_SIZE_PARAM, SHARD_HEADER},
     response::{Body, plain, typed},
@@ -74,8 +75,11 @@ async fn route(request: Request<Incoming>, state: &State, tunnels: &mpsc::Sender
             typed("application/json", format!("{{\"ready\":true,\"shard\":\"{name}\"}}\n"))
         }
         "_head" => plain(StatusCode::OK, head(&request)),
-        _ if request.method() == Method::GET || request.method() == Method::HEAD => page(name, &path),
-        _ => plain(StatusCode::METHOD_NOT_ALLOWED, "only GET and HEAD are allowed\n"),
+        _ if !matches!(*request.method(), Method::GET | Method::HEAD) => {
+            plain(StatusCode::METHOD_NOT_ALLOWED, "only GET and HEAD are allowed\n")
+        }
+        _ if state.settings().application => application::respond(&request),
+        _ => page(name, &path),
     }
 }
 

@@ -22,6 +22,7 @@ pub(super) struct Settings {
     pub(super) agent: String,
     pub(super) jitsi_header: bool,
     pub(super) feed: bool,
+    pub(super) application: bool,
 }
 
 #[derive(Debug)]
@@ -58,6 +59,7 @@ impl State {
                 agent: "up ready 100%".to_owned(),
                 jitsi_header,
                 feed: false,
+                application: false,
             }),
         })
     }

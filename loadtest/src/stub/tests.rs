@@ -61,6 +61,26 @@ async fn endpoints_name_shard_and_record_raw_rooms() {
 }
 
 #[tokio::test]
+async fn application_has_headers_of_jitsis_nginx() {
+    let stub = StubShard::start("a", any_port()).await.unwrap();
+    stub.serve_application();
+    let http = Client::builder().no_proxy().build().unwrap();
+    let names = ["content-encoding", "content-length", "etag", "cache-control"];
+    for (path, expected) in [
+        ("libs/app.bundle.min.js?v=9000", [true, false, false, true]),
+        ("css/all.css?v=9000", [true, false, true, true]),
+        ("sounds/4.mp3", [false, true, true, false]),
+    ] {
+        let url = format!("http://{}/{path}", stub.addr);
+        for request in [http.head(&url), http.get(&url)] {
+            let response = request.header("accept-encoding", "gzip").send().await.unwrap();
+            assert_eq!(names.map(|name| header(&response, name).is_some()), expected, "{response:?}");
+        }
+    }
+    assert!(get(&stub, "/index.html").await.text().await.unwrap().contains("libs/app.bundle.min.js?v=9000"));
+}
+
+#[tokio::test]
 async fn settings_change_at_runtime() {
     let stub = StubShard::start("a", any_port()).await.unwrap();
     let status = async |path| get(&stub, path).await.status().as_u16();

@@ -9,7 +9,6 @@ use std::{
     time::Duration,
 };
 
-use bytes::Bytes;
 use http_body_util::Full;
 use hyper::{
     HeaderMap, Method, Request, Response, StatusCode,
@@ -31,7 +30,7 @@ use tokio_tungstenite::tungstenite::handshake::derive_accept_key;
 
 use super::{
     echo::{Echo, Next},
-    response::plain,
+    response::{Body, plain},
     state::State,
 };
 
@@ -47,7 +46,7 @@ const WRITE_TIMEOUT: Duration = Duration::from_secs(60);
 pub(super) fn accept(
     mut request: Request<Incoming>,
     tunnels: &mpsc::Sender<OnUpgrade>,
-) -> Result<Response<Full<Bytes>>, Box<Response<Full<Bytes>>>> {
+) -> Result<Response<Body>, Box<Response<Body>>> {
     let headers = request.headers();
     let refuse = |status, text: &'static str| Box::new(plain(status, text));
     if request.method() != Method::GET || !has_token(headers, &UPGRADE, "websocket") {
@@ -65,7 +64,7 @@ pub(super) fn accept(
     if tunnels.try_send(hyper::upgrade::on(&mut request)).is_err() {
         return Err(refuse(StatusCode::BAD_REQUEST, "this connection is already a tunnel\n"));
     }
-    let mut response = Response::new(Full::default());
+    let mut response = Response::new(Body::Left(Full::default()));
     *response.status_mut() = StatusCode::SWITCHING_PROTOCOLS;
     let headers = response.headers_mut();
     headers.insert(UPGRADE, HeaderValue::from_static("websocket"));

@@ -11,7 +11,7 @@ use tokio::process::Command;
 use super::{
     cpu::Cores,
     result::Settings,
-    workloads::{Idle, SPLITS_LABEL, Workload},
+    workloads::{Idle, SITES_LABEL, SPLITS_LABEL, Workload},
 };
 use crate::{
     launch::default_binary,
@@ -55,7 +55,7 @@ pub(crate) struct Options {
     /// Path to coturn's binary
     #[arg(long, value_name = "PATH", default_value = DEFAULT_COTURN)]
     pub(super) coturn: PathBuf,
-    /// Measure only the rows whose label contains this text, such as HTTP/2, TURN, idle or split; can be
+    /// Measure only the rows whose label contains this text, such as HTTP/2, TURN, idle, visits or split; can be
     /// repeated
     #[arg(long, value_name = "TEXT")]
     pub(super) rows: Vec<String>,
@@ -72,6 +72,10 @@ pub(crate) struct Options {
     /// Payload size of a message, in bytes
     #[arg(long, value_name = "BYTES", default_value_t = 512, value_parser = count(32_768))]
     pub(super) message: usize,
+    /// Number of first visits to each whole site in a round, which starts with empty caches [default: 100; 2 with
+    /// --quick]
+    #[arg(long, value_name = "N", value_parser = count(10_000))]
+    visits: Option<usize>,
     /// Number of new rooms in each split measurement, which runs once for each number of replicas; at most 4000 for
     /// HAProxy [default: 100000; 240 with --quick]
     #[arg(long, value_name = "N", value_parser = count(1_000_000))]
@@ -168,11 +172,20 @@ impl Options {
     pub(super) fn check_rows(&self) -> Result<(), Usage> {
         let mut labels: Vec<_> = Workload::ALL.map(Workload::label).into();
         labels.extend(Idle::ALL.map(|kind| kind.label().to_owned()));
-        labels.extend(self.baseline.is_none().then(|| SPLITS_LABEL.to_owned()));
+        labels.extend([SITES_LABEL, SPLITS_LABEL].map(String::from).into_iter().filter(|_| self.baseline.is_none()));
         match self.rows.iter().find(|text| !labels.iter().any(|label| label_contains(label, text))) {
             Some(text) => Err(Usage(format!("--rows {text:?} matches none of these rows:\n{}", labels.join("\n")))),
             None => Ok(()),
         }
+    }
+
+    /// Returns whether whole sites are measured.
+    pub(super) fn measures_sites(&self) -> bool {
+        self.selects(SITES_LABEL) && self.baseline.is_none() && !self.train && !self.without_nginx
+    }
+
+    pub(super) fn visits(&self) -> usize {
+        self.visits.unwrap_or(if self.quick { 2 } else { 100 })
     }
 
     pub(super) fn workloads(&self) -> Vec<Workload> {

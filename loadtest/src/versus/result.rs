@@ -26,6 +26,28 @@ pub(crate) struct VersusRun {
     pub(crate) half: Option<HalfLoad>,
     /// The compared proxies, with Roompin first.
     pub(crate) subjects: Vec<SubjectRun>,
+    /// The whole sites, if they were measured.
+    #[serde(default)]
+    pub(crate) sites: Vec<SiteRun>,
+}
+
+/// Results of one site, which consists of a shard's nginx and usually a proxy.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub(crate) struct SiteRun {
+    pub(crate) name: String,
+    /// Number of first visits in each round.
+    pub(crate) visits: usize,
+    pub(crate) rounds: Vec<SiteCost>,
+}
+
+/// The CPU time of a site's servers for each kind of operation.
+#[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
+pub(crate) struct SiteCost {
+    pub(crate) visit_us: f64,
+    /// nginx's part of `visit_us`.
+    pub(crate) nginx_visit_us: f64,
+    pub(crate) request_us: f64,
+    pub(crate) round_trip_us: f64,
 }
 
 /// Parameters of a comparison.

@@ -14,8 +14,8 @@ use super::{
     workloads::{SPLITS_LABEL, Workload},
 };
 use crate::{
-    haproxy::{CONSISTENT_HASH, HASH_ONLY, KUBERNETES, TUNED, TUNED_FOR_LARGE_BODIES},
-    launch::{Host, Proxy},
+    haproxy::{CONSISTENT_HASH, HASH_ONLY, KUBERNETES, TUNED, TUNED_FOR_LARGE_BODIES, TUNED_WITH_CACHE},
+    launch::{Host, NGINX_PROXY, Proxy},
     runtime::Usage,
 };
 
@@ -24,6 +24,7 @@ pub(super) const BASELINE_ID: &str = "roompin-baseline";
 pub(super) const PLAIN_ID: &str = "roompin-plain";
 pub(super) const NGINX_ID: &str = "nginx";
 pub(super) const TUNED_ID: &str = "haproxy-tuned";
+pub(super) const CACHE_ID: &str = "haproxy-cache";
 pub(super) const HASH_ONLY_ID: &str = "haproxy-hash-only";
 pub(super) const KUBERNETES_ID: &str = "haproxy-kubernetes";
 /// The start of the IDs of all HAProxy configurations.
@@ -62,6 +63,7 @@ impl Subject {
     /// Returns whether the proxy is measured under a workload.
     pub(super) fn runs(&self, workload: Workload) -> bool {
         match workload {
+            _ if self.id == CACHE_ID => workload == Workload::Joins,
             Workload::Turn => self.load && self.turn,
             _ => self.load,
         }
@@ -92,18 +94,19 @@ pub(super) async fn select(options: &Options) -> anyhow::Result<Vec<Subject>> {
         ("haproxy-hash", "hash", CONSISTENT_HASH, all, all),
         (TUNED_ID, "tuned", TUNED, true, with_splits),
         ("haproxy-large-bodies", "tuned for large bodies", TUNED_FOR_LARGE_BODIES, true, false),
+        (CACHE_ID, "tuned, with its cache", TUNED_WITH_CACHE, options.workloads().contains(&Workload::Joins), false),
         (HASH_ONLY_ID, "hash only", HASH_ONLY, false, with_splits),
     ] {
         if load || splits {
             let proxy = Proxy::Haproxy(options.haproxy.clone(), template);
             let subject = Subject::new(id, format!("HAProxy {number}, {kind}"), haproxy.clone(), proxy)?;
-            subjects.push(Subject { load, memory: load, splits, ..subject });
+            subjects.push(Subject { load, memory: load && id != CACHE_ID, splits, ..subject });
         }
     }
     if !options.workloads().is_empty() && !options.without_nginx {
         let nginx = version(&options.nginx, "-v").await.context("the comparison needs nginx (--nginx)")?;
         let nginx = nginx.replace("nginx version: nginx/", "nginx ");
-        let subject = Subject::new(NGINX_ID, nginx.clone(), nginx, Proxy::Nginx(options.nginx.clone()))?;
+        let subject = Subject::new(NGINX_ID, nginx.clone(), nginx, Proxy::Nginx(options.nginx.clone(), NGINX_PROXY))?;
         subjects.push(Subject { memory: false, turn: false, ..subject });
     }
     Ok(subjects)

@@ -5,7 +5,7 @@ use super::{
     result::{ShardChange, SubjectRun, VersusRun},
     rows::Better,
     splits::{GAPS_MS, TYPICAL_REPLICAS},
-    subjects::{BASELINE_ID, HAPROXY_ID_PREFIX, HASH_ONLY_ID, KUBERNETES_ID, NGINX_ID, PLAIN_ID, TUNED_ID},
+    subjects::{BASELINE_ID, CACHE_ID, HAPROXY_ID_PREFIX, HASH_ONLY_ID, KUBERNETES_ID, NGINX_ID, PLAIN_ID, TUNED_ID},
     workloads::{Idle, Workload},
 };
 use crate::{
@@ -65,7 +65,7 @@ impl VersusRun {
         let mut speed = Table::new(["", "Roompin"].into_iter().chain(headings));
         speed.add_section("Operations per second on one core", self.throughput_rows());
         speed.add_section("Process memory (RSS), KiB", self.memory_rows());
-        let tables = [speed, self.split_table()];
+        let tables = [speed, self.site_table(), self.split_table()];
         tables.iter().filter(|table| !table.rows.is_empty()).map(render).collect::<Vec<_>>().join("\n\n")
     }
 
@@ -152,12 +152,21 @@ impl VersusRun {
     }
 
     fn throughput_rows(&self) -> Vec<Vec<Cell>> {
-        let rows = self.workloads().into_iter().filter_map(|workload| {
-            self.comparison(&workload.label(), Better::Higher, &|subject| subject.rates(workload), &|subject| {
+        // HAProxy with its cache does not compete for the best configuration, but has a row of its own.
+        let row = |workload: Workload, with_cache: bool| {
+            let label = workload.label() + if with_cache { ", HAProxy with its cache" } else { "" };
+            let takes_part = |id: &str| !id.starts_with(HAPROXY_ID_PREFIX) || (id == CACHE_ID) == with_cache;
+            let rates = |of: &SubjectRun| if takes_part(&of.id) { of.rates(workload) } else { Vec::new() };
+
+            self.comparison(&label, Better::Higher, &rates, &|subject| {
                 subject.rounds.iter().filter_map(|round| Some(round.peak(workload)?.core?.busy)).collect()
             })
+        };
+        let rows = self.workloads().into_iter().flat_map(|workload| {
+            let has_cache = self.subject(CACHE_ID).is_some_and(|cache| !cache.rates(workload).is_empty());
+            [row(workload, false), row(workload, true).filter(|_| has_cache)]
         });
-        rows.collect()
+        rows.flatten().collect()
     }
 
     fn memory_rows(&self) -> Vec<Vec<Cell>> {
@@ -198,7 +207,7 @@ impl VersusRun {
 }
 
 /// Formats the median and the spread of the rounds' ratios. The cell is empty if either proxy has no values.
-fn ratio_cell(better: Better, ours: &[f64], theirs: &[f64]) -> Cell {
+pub(super) fn ratio_cell(better: Better, ours: &[f64], theirs: &[f64]) -> Cell {
     let Some((ratio, spread)) = ratio(ours, theirs) else { return Cell::default() };
     let tone = better.judge((ratio, spread));
     let verdict = match tone {

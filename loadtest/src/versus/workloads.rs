@@ -22,6 +22,8 @@ const MEDIUM: RequestKind = RequestKind { answer_bytes: Some(20_000), ..SMALL };
 const LARGE: RequestKind = RequestKind { answer_bytes: Some(StubShard::MAX_ANSWER), ..SMALL };
 const HTTP2: RequestKind = RequestKind { tls: true, http2: true, ..SMALL };
 
+/// The label that selects the measurements of whole sites.
+pub(super) const SITES_LABEL: &str = "First visits to a whole site";
 /// The label that selects the split measurements.
 pub(super) const SPLITS_LABEL: &str = "Split rooms";
 

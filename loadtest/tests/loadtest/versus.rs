@@ -24,7 +24,7 @@ fn quick_comparison_is_complete_and_shows_haproxy_splits() {
     assert_eq!(output.status.code(), Some(0), "{}", output_text(&output));
 
     let run: Value = serde_json::from_str(&fs::read_to_string(&json).unwrap()).unwrap();
-    let [ours, kubernetes, tuned, large, hash, nginx] = &run["subjects"].as_array().unwrap()[..] else {
+    let [ours, kubernetes, tuned, large, cache, hash, nginx] = &run["subjects"].as_array().unwrap()[..] else {
         panic!("{run}")
     };
     for subject in [ours, tuned, large, nginx] {
@@ -48,6 +48,7 @@ fn quick_comparison_is_complete_and_shows_haproxy_splits() {
         assert!(subject["memory"][0]["kernel_bytes_per_tunnel"].is_f64());
         assert!(subject["rounds"][0]["turn_peak"]["run"]["round_trips"].as_u64() > Some(0), "{}", subject["id"]);
     }
+    assert!(cache["rounds"][0]["joins_peak"]["run"]["requests"].as_u64() > Some(0), "{cache}");
     assert!(split_share(kubernetes, 1, 0) > 0.5, "HAProxy stores the pin too late for simultaneous joins");
     assert!(split_share(kubernetes, 5, 0) > 0.2, "HAProxy's peers receive the pin too late");
     for replicas in [1, 2, 5] {
@@ -106,6 +107,20 @@ fn plain_build_gets_its_own_ratios() {
     let text = output_text(&output);
     assert!(output.status.success(), "{text}");
     assert!(text.contains("Plain build ÷ HAProxy") && text.contains("HTTP/2, small response, TLS, pingora"), "{text}");
+}
+
+#[test]
+fn whole_sites_are_measured_alone() {
+    let json = tempfile::NamedTempFile::new().unwrap();
+    let output = run("versus haproxy --quick --rows visits --proxy", &[&proxy(), &"--json", &json.path()]);
+    let text = output_text(&output);
+    assert!(output.status.success() && text.contains("Debian layout ÷ plain Jitsi"), "{text}");
+    assert!(!text.contains("Complete joins"), "{text}");
+
+    let result: Value = serde_json::from_reader(json).unwrap();
+    let sites = result["sites"].as_array().unwrap();
+    let has_proxy = |site: &Value| site["rounds"][0]["visit_us"] != site["rounds"][0]["nginx_visit_us"];
+    assert_eq!(sites.iter().map(has_proxy).collect::<Vec<_>>(), [true, true, true, false, true, true], "{result}");
 }
 
 #[test]

@@ -16,7 +16,6 @@ use super::{
 };
 use crate::{
     launch::{Network, Proxy},
-    load::join::PAGE,
     netns,
     table::{Cell, Table},
 };
@@ -25,6 +24,8 @@ pub(super) const DEFAULT_PARTICIPANTS: usize = 500;
 /// The default number of participants arrives within a minute.
 const ARRIVAL_INTERVAL: Duration = Duration::from_millis(120);
 const CLASS_SIZE: u32 = 25;
+/// Sizes and numbers of the page's files, which total 5 MB.
+const PAGE: [(usize, usize); 4] = [(3_500_000, 1), (1_000_000, 1), (300_000, 1), (10_000, 20)];
 /// Size of the link's queue, which delays packets by up to 200 ms.
 const QUEUE_BYTES: usize = 2_500_000;
 /// Time allowed for each participant. The link needs 0.4 s for a page.

@@ -1,6 +1,6 @@
 //! A proxy with default settings and the memory limit of the Helm chart, in front of two stub shards.
 
-use std::{any::Any, net::Ipv4Addr, sync::Arc, time::Duration};
+use std::{any::Any, net::Ipv4Addr, sync::Arc};
 
 use super::{cgroup::Cgroup, greedy::Target};
 use crate::{
@@ -32,7 +32,7 @@ pub(super) struct Site {
 impl Site {
     /// Starts the site. `wrapper` is a command that runs the proxy.
     pub(super) async fn start(proxy: &Proxy, host: Host, wrapper: &[&str]) -> anyhow::Result<Self> {
-        let (stubs, shards) = launch::stub_processes_at(hub::ADDRESS, 2, Duration::ZERO).await?;
+        let (stubs, shards) = launch::stub_processes_at(hub::ADDRESS, 2, &[]).await?;
         let certificate = launch::certificate()?;
 
         let mut fleet = Fleet::new(proxy.clone(), vec![host.clone()], shards, "")?;
