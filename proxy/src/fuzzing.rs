@@ -22,12 +22,10 @@ fuzz_targets! {
     chunks = proxy_http::http1::fuzzing::chunks;
     /// Fuzzes the WebSocket frame parser.
     ws_frames = proxy_meetings::xmpp::fuzzing::frames;
-    /// Fuzzes the forwarding of a client's upgrade request to a shard.
-    upgrade = proxy_http::tunnel::fuzzing::upgrade;
-    /// Fuzzes the parser for a shard's response to an upgrade.
-    upgrade_answer = proxy_http::tunnel::fuzzing::answer;
-    /// Fuzzes the parser for a shard's response on the direct forwarding path.
-    answer = proxy_http::forward::direct::fuzzing::answer;
+    /// Fuzzes the forwarding of a client's request head to a shard.
+    upgrade = proxy_http::exchange::fuzzing::upgrade;
+    /// Fuzzes the forwarding of a shard's response.
+    answer = proxy_http::exchange::fuzzing::answer;
     /// Fuzzes the parser for a shard's response to a health check.
     probe_answer = proxy_routing::shards::http::fuzzing::http;
     /// Fuzzes the decoder for mesh frames between replicas.

@@ -34,17 +34,17 @@ const ROUTING: Layers =
 
 const HTTP: Layers = &[
     &["list_reload", "serve"],
-    &["forward", "tunnel"],
+    &["tunnel"],
+    &["exchange"],
     &["access_log", "join_steps", "upstream"],
     &["shared", "ProxyState"],
-    &["grace", "meetings"],
+    &["file_cache", "grace", "meetings"],
     &["pool", "settings"],
-    &["routes"],
-    &["http2", "info"],
+    &["routes", "rules", "http2"],
     &["bosh", "room_api", "http1"],
-    &["tls"],
-    &["limits"],
-    &["workers"],
+    &["info", "tls"],
+    &["forwarded", "limits"],
+    &["fields", "workers"],
 ];
 
 const MEETINGS: Layers =

@@ -108,18 +108,10 @@ pub(crate) struct EndedRequest<'a> {
     pub(crate) error: Option<&'a dyn fmt::Display>,
 }
 
-/// Logs an ordinary request, or a WebSocket upgrade that did not result in a tunnel.
+/// Logs a request. The details of one that has opened a tunnel are logged now, because keeping them until the tunnel
+/// closes would cost memory for every idle tunnel.
 pub(crate) fn request(shared: &ProxyState, ended: &EndedRequest<'_>) {
-    write_request(shared, "request", ended);
-}
-
-/// Logs a WebSocket upgrade that has opened a tunnel. The request's details are logged now, because keeping them until
-/// the tunnel closes would cost memory for every idle tunnel.
-pub(crate) fn websocket(shared: &ProxyState, ended: &EndedRequest<'_>) {
-    write_request(shared, WEBSOCKET, ended);
-}
-
-fn write_request(shared: &ProxyState, message: &str, ended: &EndedRequest<'_>) {
+    let message = if ended.served.status == 101 { WEBSOCKET } else { "request" };
     let settings = shared.settings.load();
     let is_health_check = || ended.is_health_check || HEALTH_CHECK_PATHS.contains(&ended.request.url.path);
     let enabled = match settings.access {

@@ -1,7 +1,6 @@
 //! HTTP/1.1 (RFC 9112): request heads, body framing, and the responses that the proxy generates itself.
 
 pub(crate) mod client;
-pub(crate) mod forwarded;
 #[cfg(any(fuzzing, test, feature = "testing"))]
 pub mod fuzzing;
 pub(crate) mod head;
@@ -9,6 +8,5 @@ pub(crate) mod linger;
 pub(crate) mod refusal;
 pub mod response;
 pub mod transport;
-pub(crate) mod upstream_head;
 
 pub(crate) use proxy_base::framing::{chunks, response_body};

@@ -1,4 +1,6 @@
-//! The parts of a request that routes and the access log use, in the same form for HTTP/1 and HTTP/2.
+//! A validated request head, in the same form for HTTP/1 and HTTP/2.
+
+mod validation;
 
 use std::{borrow::Cow, net::IpAddr};
 
@@ -6,66 +8,100 @@ use ipnet::IpNet;
 use percent_encoding::percent_decode;
 use router_core::room::Request;
 
-use super::{
-    http1::head::{Framing, Head},
+pub(crate) use self::validation::{HeadError, MAX_HEADERS};
+use crate::{
+    fields::{self, ConnectionOptions, Field},
     limits,
 };
 
 /// Maximum length of a received `X-Request-Id` that the proxy uses as the request's ID.
 const MAX_REQUEST_ID: usize = 128;
 
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) enum Version {
+    Http10,
+    #[default]
+    Http11,
+    /// `has_body` is false if the stream ended with the head.
+    Http2 {
+        has_body: bool,
+    },
+}
+
+/// Framing of a request body.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Framing {
+    Length(u64),
+    /// The length is unknown, so HTTP/1.1 needs chunked encoding.
+    Chunked,
+}
+
+impl Default for Framing {
+    fn default() -> Self {
+        Self::Length(0)
+    }
+}
+
 /// A view of a request head. An absent header is empty.
 #[derive(Debug, Default)]
 pub struct RequestInfo<'a> {
     pub method: &'a [u8],
+    /// The request target as it was sent, without a fragment.
+    pub(crate) target: &'a [u8],
+    /// The authority of a target that is a URL.
+    pub(crate) authority: Option<&'a [u8]>,
+    pub(crate) version: Version,
     /// Path, query and referer.
     pub url: Request<'a>,
     /// `Host` or `:authority`, with any port.
     pub host: &'a [u8],
-    /// Whether servers could disagree about the request's host or path; see [`Head::is_ambiguous`].
-    pub is_ambiguous: bool,
-    /// Whether the request has already passed through this process.
-    pub is_loop: bool,
-    /// The declared length of the body, or 0.
-    pub content_length: u64,
+    /// Whether servers could disagree about the request's host or path: the target has a fragment, or is a URL with
+    /// another authority than `Host`.
+    pub(crate) is_ambiguous: bool,
+    /// Whether the request has already passed through this process, which indicates a forwarding loop.
+    pub(crate) is_loop: bool,
+    pub(crate) framing: Framing,
+    pub(crate) connection: ConnectionOptions<'a>,
+    /// Whether this is a WebSocket upgrade, which is served as a tunnel.
+    pub(crate) is_websocket: bool,
+    /// Whether this was a WebSocket upgrade, until an earlier proxy forwarded it as an ordinary request.
+    pub(crate) has_lost_upgrade: bool,
+    /// Whether the client waits for `100 Continue` before it sends the body (RFC 9110 §10.1.1).
+    pub(crate) expects_continue: bool,
+    /// Whether the request has credentials that the server applies to all later requests on the connection.
+    pub(crate) authenticates_connection: bool,
     pub user_agent: &'a [u8],
-    pub request_id: &'a [u8],
-    pub traceparent: &'a [u8],
+    pub(crate) request_id: &'a [u8],
+    pub(crate) traceparent: &'a [u8],
     /// The values of all `X-Forwarded-For` headers as one list.
     pub forwarded_for: Cow<'a, [u8]>,
     pub forwarded_proto: &'a [u8],
     pub forwarded_host: &'a [u8],
-    /// The whole head, for headers that are rarely needed.
-    pub bytes: &'a [u8],
+    pub(crate) fields: Vec<Field<'a>>,
 }
 
 impl<'a> RequestInfo<'a> {
-    /// Creates the view of an HTTP/1 head and the bytes that it was parsed from.
-    pub(crate) fn from_head(head: &Head, bytes: &'a [u8]) -> Self {
-        let headers = &head.headers;
-        let value = |range: &std::ops::Range<usize>| &bytes[range.clone()];
-        Self {
-            method: head.method(bytes),
-            url: head.routing_input(bytes),
-            host: value(&headers.host),
-            is_ambiguous: head.is_ambiguous,
-            is_loop: head.is_loop,
-            content_length: if let Framing::Length(length) = head.framing { length } else { 0 },
-            user_agent: value(&headers.user_agent),
-            request_id: value(&headers.request_id),
-            traceparent: value(&headers.traceparent),
-            forwarded_for: match headers.has_several_forwarded_for {
-                true => values(bytes, b"x-forwarded-for:").collect::<Vec<_>>().join(&b',').into(),
-                false => value(&headers.forwarded_for).into(),
-            },
-            forwarded_proto: value(&headers.forwarded_proto),
-            forwarded_host: value(&headers.forwarded_host),
-            bytes,
-        }
+    pub(crate) fn values(&self, name: &str) -> impl Iterator<Item = &'a [u8]> {
+        fields::values(self.fields.iter().copied(), name)
     }
 
+    pub(crate) fn value(&self, name: &str) -> Option<&'a [u8]> {
+        self.values(name).next()
+    }
+
+    /// Returns the declared length of the body, or 0.
+    pub(crate) fn content_length(&self) -> u64 {
+        if let Framing::Length(length) = self.framing { length } else { 0 }
+    }
+
+    /// Returns whether an HTTP/1 client may send another request on its connection.
+    pub(crate) fn keeps_connection(&self) -> bool {
+        !self.is_websocket && self.connection.persists(self.version == Version::Http10)
+    }
+
+    /// Returns whether a browser would display the response.
     pub(crate) fn wants_page(&self) -> bool {
-        wants_page(self.method, values(self.bytes, b"accept:"))
+        self.method == b"GET" && !self.is_websocket && self.values("accept").any(|list| list.starts_with(b"text/html"))
     }
 
     pub fn is_from_browser(&self) -> bool {
@@ -124,17 +160,6 @@ fn trace_id(traceparent: &[u8]) -> Option<&[u8]> {
     (is_hex && id.iter().any(|byte| *byte != b'0')).then_some(id)
 }
 
-/// Returns the values of a header in a validated head. `prefix` is its name and a colon.
-fn values<'a>(head: &'a [u8], prefix: &[u8]) -> impl Iterator<Item = &'a [u8]> {
-    let lines = head.split(|&byte| byte == b'\n').skip(1).filter_map(|line| line.split_at_checked(prefix.len()));
-    lines.filter(|(name, _)| name.eq_ignore_ascii_case(prefix)).map(|(_, value)| value.trim_ascii())
-}
-
-/// Returns whether a browser would display the response, given the values of `Accept`.
-pub(super) fn wants_page<'a>(method: &[u8], mut accepted: impl Iterator<Item = &'a [u8]>) -> bool {
-    method == b"GET" && accepted.any(|value| value.starts_with(b"text/html"))
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -142,7 +167,7 @@ mod tests {
 
     fn with_headers<T>(headers: &str, read: impl FnOnce(&RequestInfo<'_>) -> T) -> T {
         let bytes = format!("GET / HTTP/1.1\r\nHost: x\r\n{headers}\r\n").into_bytes();
-        read(&RequestInfo::from_head(&head::parse(&bytes).unwrap(), &bytes))
+        read(&head::parse(&bytes).unwrap())
     }
 
     #[test]
@@ -166,7 +191,7 @@ mod tests {
 
     #[test]
     fn repeated_forwarded_for_headers_form_one_list() {
-        let headers = "x-FORWARDED-for:\r\nX-Forwarded-Fort: 9.9.9.9\r\nX-Forwarded-For: 1.1.1.1, 2.2.2.2 \r\n";
-        assert_eq!(with_headers(headers, |info| info.forwarded_for.to_vec()), b",1.1.1.1, 2.2.2.2");
+        let headers = "x-FORWARDED-for: 3.3.3.3\r\nX-Forwarded-Fort: 9.9.9.9\r\nX-Forwarded-For: 1.1.1.1, 2.2.2.2 \r\n";
+        assert_eq!(with_headers(headers, |info| info.forwarded_for.to_vec()), b"3.3.3.3, 1.1.1.1, 2.2.2.2");
     }
 }

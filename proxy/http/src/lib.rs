@@ -6,7 +6,10 @@
 
 mod access_log;
 mod bosh;
-pub mod forward;
+pub mod exchange;
+mod fields;
+pub mod file_cache;
+mod forwarded;
 pub mod grace;
 pub mod http1;
 mod http2;
@@ -18,6 +21,7 @@ pub mod meetings;
 pub mod pool;
 mod room_api;
 mod routes;
+mod rules;
 pub mod serve;
 pub mod settings;
 mod shared;

@@ -6,6 +6,7 @@
 mod budgets;
 mod cost;
 mod ledger;
+mod ledgers;
 mod new_rooms;
 mod pace;
 mod progress;

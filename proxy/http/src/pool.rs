@@ -3,6 +3,7 @@
 use std::{
     collections::HashMap,
     net::SocketAddr,
+    pin::Pin,
     sync::atomic::{AtomicUsize, Ordering::Relaxed},
     time::{Duration, Instant},
 };
@@ -14,8 +15,24 @@ use router_core::{
     shard::{ShardId, ShardState},
     shard_set::{Shard, ShardSet},
 };
+use tokio::time::{Sleep, sleep};
 
-use super::{http1::forwarded::ClientId, workers};
+use super::{forwarded::ClientId, workers};
+
+/// A connection to a server that carries no request.
+#[derive(Debug)]
+pub(crate) struct Connection {
+    pub(crate) stream: ShardStream,
+    pub(crate) address: SocketAddr,
+    /// The timer for the requests on this connection.
+    pub(crate) timer: Pin<Box<Sleep>>,
+}
+
+impl Connection {
+    pub(crate) fn new(stream: ShardStream, address: SocketAddr) -> Self {
+        Self { stream, address, timer: Box::pin(sleep(Duration::ZERO)) }
+    }
+}
 
 /// The connection pool, with one partition per worker. Workers do not share connections, because a socket's readiness
 /// events go to the worker that opened it.
@@ -34,21 +51,21 @@ struct Partition {
 /// Pool key: the shard, its address, and the client that has logged in on the connection, if any. Only that client may
 /// reuse such a connection. The shard is included because an address can be reassigned to another shard. The servers of
 /// all routes share one placeholder shard ID.
-pub(crate) type PoolKey = (ShardId, SocketAddr, Option<ClientId>);
+type PoolKey = (ShardId, SocketAddr, Option<ClientId>);
 
 #[derive(Debug)]
 struct IdleConn {
-    stream: ShardStream,
+    connection: Connection,
     since: Instant,
 }
 
 impl IdleConn {
     fn is_usable(&self, idle_timeout: Duration) -> bool {
-        let tls_is_usable = match &self.stream {
+        let tls_is_usable = match &self.connection.stream {
             ShardStream::Plain(_) => true,
             ShardStream::Tls(tls) => !tls.is_outdated() && !tls.has_buffered_input(),
         };
-        tls_is_usable && self.since.elapsed() < idle_timeout && is_quiet(&self.stream)
+        tls_is_usable && self.since.elapsed() < idle_timeout && is_quiet(&self.connection.stream)
     }
 }
 
@@ -74,7 +91,7 @@ impl Pool {
         (shard, owner): (ShardId, Option<ClientId>),
         addresses: &[SocketAddr],
         idle_timeout: Duration,
-    ) -> Option<(ShardStream, SocketAddr)> {
+    ) -> Option<Connection> {
         let part = self.part();
         let mut all = part.lock();
 
@@ -83,10 +100,10 @@ impl Pool {
             loop {
                 // Skip connections with other TLS settings, but leave them in the pool: another route with the same
                 // address may use them.
-                let conn = idle.remove(idle.iter().rposition(|conn| connector.may_reuse(&conn.stream))?);
+                let conn = idle.remove(idle.iter().rposition(|conn| connector.may_reuse(&conn.connection.stream))?);
                 part.count.fetch_sub(1, Relaxed);
                 if conn.is_usable(idle_timeout) {
-                    return Some((conn.stream, address));
+                    return Some(conn.connection);
                 }
             }
         })
@@ -94,8 +111,14 @@ impl Pool {
 
     /// Returns a connection to the pool after a complete response, unless all workers together already hold `max_idle`
     /// connections, or the settings of `connector` have changed since it opened the connection.
-    pub(crate) fn keep(&self, connector: &Connector, key: PoolKey, stream: ShardStream, max_idle: usize) {
-        if !connector.may_reuse(&stream) {
+    pub(crate) fn keep(
+        &self,
+        connector: &Connector,
+        (shard, owner): (ShardId, Option<ClientId>),
+        connection: Connection,
+        max_idle: usize,
+    ) {
+        if !connector.may_reuse(&connection.stream) {
             return;
         }
 
@@ -104,7 +127,8 @@ impl Pool {
         // slightly, which is harmless.
         if part.count.load(Relaxed) < max_idle / self.0.len() || self.count() < max_idle {
             part.count.fetch_add(1, Relaxed);
-            part.lock().entry(key).or_default().push(IdleConn { stream, since: Instant::now() });
+            let key = (shard, connection.address, owner);
+            part.lock().entry(key).or_default().push(IdleConn { connection, since: Instant::now() });
         }
     }
 

@@ -28,13 +28,12 @@ use self::{
     table::{Action, Route, RouteTable},
 };
 use super::{
+    forwarded::Origin,
     http1::{
-        forwarded::Origin,
-        head::HeadError,
         refusal::Refusal,
         response::{LocalResponse, PLAIN_TEXT},
     },
-    info::RequestInfo,
+    info::{HeadError, RequestInfo},
     limits::hops,
 };
 
@@ -209,7 +208,7 @@ impl Routes {
 
         let (response, kind) = match &route.action {
             Action::Shard => return Ok(Decision::Shard),
-            Action::Forward(service) if service.is_too_large(request.content_length) => {
+            Action::Forward(service) if service.is_too_large(request.content_length()) => {
                 (Refusal::BodyTooLarge.response(None, false), ReplyKind::TooLarge)
             }
             Action::Forward(service) => return Ok(Decision::Service(service, target)),

@@ -1,8 +1,7 @@
 //! The entry point for client connections: reads each request head, routes the request and dispatches it.
 //!
-//! Ordinary requests are forwarded one at a time: simple ones on the fast path, and others by lending the stream to
-//! pingora. A WebSocket upgrade ends the connection's task and becomes a tunnel. A keep-alive connection may carry
-//! ordinary requests before an upgrade.
+//! The requests of an HTTP/1 connection are forwarded one at a time. A WebSocket upgrade ends the connection's task and
+//! becomes a tunnel.
 
 mod admission;
 mod client_hello;
@@ -12,11 +11,9 @@ mod http2;
 pub mod listen;
 pub(crate) mod proxy_protocol;
 mod replies;
-mod requester;
 
 use std::{net::SocketAddr, pin::pin, sync::Arc, time::Duration};
 
-use pingora::proxy::HttpProxy;
 use tokio::{
     net::TcpStream,
     sync::watch,
@@ -25,29 +22,25 @@ use tokio::{
 
 pub(crate) use self::admission::AcceptedConnection;
 use self::dispatch::NotForwarded;
-use super::{forward::General, http2::ReadLimit};
 use crate::{
     ProxyState,
-    access_log::Served,
-    forward::{Direct, PingoraHooks, RequestContext},
-    http1::{client::ClientStream, forwarded::Origin, transport::Transport},
-    info::RequestInfo,
-    limits::BodyPace,
+    forwarded::Origin,
+    http1::{client::ClientStream, head, transport::Transport},
+    info::{Framing, Version},
     routes::Arrival,
     settings::Settings,
     tls::Tls,
-    tunnel::{self, Upgrade},
+    tunnel,
 };
 
 /// Grace period for an idle connection during shutdown. A request may already be in transit, and closing the connection
 /// would fail it.
 pub(crate) const LAST_REQUEST_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// Per-connection handles: the proxy's state, the pingora service and the shutdown signals.
+/// Per-connection handles: the proxy's state and the shutdown signals.
 #[derive(Clone)]
 pub struct ConnectionHandler {
     pub shared: Arc<ProxyState>,
-    pub proxy: Arc<HttpProxy<PingoraHooks>>,
     /// Becomes true when connections should close after their current request.
     pub shutting_down: watch::Receiver<bool>,
     /// TLS configuration of the listener, or `None` for plain TCP.
@@ -123,7 +116,7 @@ impl ConnectionHandler {
         // byte.
         if may_be_turn
             && let Some(turn) = &settings.relays.turn
-            && client.buffered_body().starts_with(&[0])
+            && client.unread().starts_with(&[0])
         {
             Box::pin(tunnel::opaque::open(&self.shared, client, turn, &settings)).await;
             return None;
@@ -133,7 +126,7 @@ impl ConnectionHandler {
         // The deadline of the first request starts when the connection is accepted, so that a new connection that sends
         // nothing is not kept for the whole `keepalive` time.
         let deadline = fixed_deadline.unwrap_or_else(|| Instant::now() + front.head_timeout);
-        let (head, bytes) = match client.read_head(front.head_max_bytes, deadline).await {
+        let bytes = match client.read_head(front.head_max_bytes, deadline).await {
             Ok(read) => read,
             Err(error) => {
                 self.handle_head_error(client, error).await;
@@ -141,67 +134,57 @@ impl ConnectionHandler {
             }
         };
 
-        let request = RequestInfo::from_head(&head, &bytes);
+        let request = match head::parse(&bytes) {
+            Ok(request) => request,
+            Err(error) => {
+                Box::pin(self.refuse(client, error.into(), false)).await;
+                return None;
+            }
+        };
+        client.expect_body(request.framing);
+
         let origin = self.origin(&client, &settings);
         let is_last = front.keepalive_requests.is_some_and(|max| served + 1 >= max);
-        client.set_body_pace(BodyPace::new(front.body_timeout, front.body_rate));
         let arrival = Arrival { listener, peer: client.peer(), origin: &origin };
 
-        let mut ctx = match self.dispatch(&mut client, &head, &request, arrival, &settings).await {
-            Ok(ctx) => ctx,
+        let mut exchange = match self.dispatch(&mut client, &request, arrival, &settings).await {
+            Ok(exchange) => exchange,
             Err(NotForwarded::Reply(reply)) => {
-                // The proxy has replied without reading the request body, so the connection can be reused only if the
-                // request has no body.
-                let keep_alive = !is_last && head.simple.is_some_and(|simple| simple.body == 0 && !simple.close);
+                // The proxy may have replied without reading the request body.
+                let is_plain = request.framing == Framing::Length(0) && request.version == Version::Http11;
+                let keep_alive = !is_last && is_plain && request.keeps_connection();
                 return Box::pin(self.send_reply(client, &reply, request.method, keep_alive, &settings)).await;
             }
             Err(NotForwarded::Refused(refusal)) => {
-                self.refuse(client, refusal, request.wants_page()).await;
+                Box::pin(self.refuse(client, refusal, request.wants_page())).await;
                 return None;
             }
             Err(NotForwarded::ClientGone) => return None,
         };
 
-        if head.websocket {
-            let RequestContext { origin, routed, permit, reservation, generated_id, proxy_addresses, started, .. } =
-                ctx;
-            let upgrade = Upgrade {
-                head: &bytes,
-                origin,
-                routed,
-                permit,
-                reservation,
-                request: &request,
-                generated_id,
-                proxy_addresses,
-                started,
-                attempts: 0,
-            };
-            tunnel::open(&self.shared, client, upgrade).await;
-            return None;
-        }
+        exchange.keeps_connection = !is_last;
+        // The handshake is boxed, so that it does not enlarge the task of every connection.
+        let result = match request.is_websocket {
+            true => Box::pin(exchange.upgrade(&mut client)).await,
+            false => exchange.run(&mut client).await.map(|()| None),
+        };
 
-        ctx.close_connection = is_last;
-        let shared = &*self.shared;
-        let shutting_down = &self.shutting_down;
-        if let Some(simple) = ctx.simple {
-            ctx.close_connection |= simple.close;
-            let mut direct = Direct {
-                shared,
-                shutting_down,
-                request: &request,
-                bytes: &bytes,
-                simple,
-                ctx,
-                served: Served::default(),
-                is_logged: false,
-                read_limit: ReadLimit::default(),
-            };
-            return direct.serve(client).await;
+        match result {
+            Ok(Some(upgraded)) => Box::pin(tunnel::open(&self.shared, client, upgraded, &request)).await,
+            Ok(None) if exchange.keeps_connection => return Some(client),
+            Ok(None) => {
+                drop(exchange);
+                client.finish().await;
+            }
+            Err(Some(response)) => {
+                let response = response.to_http1(request.method, true, exchange.response_headers());
+                drop(exchange);
+                client.respond_and_close(&response).await;
+            }
+            // Drop the connection, so that the client can detect a truncated response.
+            Err(None) => {}
         }
-
-        let general = General { shared, proxy: &self.proxy, shutting_down, front, request: &request, bytes: &bytes };
-        Box::pin(general.serve(client, ctx)).await
+        None
     }
 
     /// Returns the connection's origin. It is cached until the settings are reloaded.

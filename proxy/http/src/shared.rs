@@ -8,13 +8,14 @@ use proxy_base::{
     readiness::Readiness,
 };
 use proxy_routing::{
-    routing::{NO_SHARD, PinOutcome, RequestTarget, Routed, Routing},
+    routing::{NO_SHARD, PinOutcome, RequestTarget, Routed, Routing, retries::Reconsidered},
     shards::{connect::Connector, probe::FailureReports},
     tunnel_registry::Tunnels,
 };
 use router_core::{room::Target, router, shard::ShardId};
 
 use super::{
+    file_cache::FileCache,
     grace,
     http1::refusal::Refusal,
     limits::{Admission, Budgets, Limits, ShardPermit},
@@ -33,6 +34,7 @@ pub struct ProxyState {
     pub budgets: Arc<Budgets>,
     /// Idle connections to shards, and to the servers of routes.
     pub pools: [Pool; 2],
+    pub files: FileCache,
     pub connector: Connector,
     /// Reports shards that a request failed to reach, which triggers an early health check.
     pub failure_reports: FailureReports,
@@ -113,16 +115,11 @@ impl ProxyState {
         routed: &mut Routed,
         permit: &mut Option<ShardPermit>,
     ) -> Result<(), Refusal> {
-        let Some((key, name)) = routed.room.clone() else { return Ok(()) };
-        if self.routing.is_pinned_to(key, routed.shard) {
-            return Ok(());
-        }
-        if routed.is_bound {
-            return Err(Refusal::Unreachable);
-        }
-
-        let target = if routed.pin == PinOutcome::Previewed { Target::Page(name) } else { Target::Room(name) };
-        let request = RequestTarget { target, releases: routed.releases.clone() };
+        let request = match self.routing.reconsider(routed) {
+            Reconsidered::Stays => return Ok(()),
+            Reconsidered::HasNoShard => return Err(Refusal::Unreachable),
+            Reconsidered::NeedsRouting(request) => request,
+        };
         // If routing fails at the moment, retry on the previous shard.
         let Ok(rerouted) = self.route(request).await else { return Ok(()) };
 
@@ -133,28 +130,29 @@ impl ProxyState {
         Ok(())
     }
 
-    /// Selects another shard with [`Routing::fallback`] and replaces `permit` with a permit for that shard. A request
-    /// is never queued twice: if the other shard has no free permit, the request keeps its current shard and permit.
+    /// Moves a request to the shard that [`Routing::fallback`] selects, with a permit for that shard. A request is never
+    /// queued twice: if the other shard has no free permit, the request keeps its current shard and permit.
     ///
     /// # Errors
     /// Fails if the room has moved to a shard that has no free permit, because retrying the old shard would split the
     /// room.
-    pub(crate) fn another_shard_with_permit(
+    pub(crate) fn fail_over(
         &self,
-        routed: &Routed,
+        routed: &mut Routed,
         tried: &[ShardId],
         permit: &mut Option<ShardPermit>,
-    ) -> Result<Option<Routed>, Refusal> {
-        let Some(other) = self.routing.fallback(routed, tried) else { return Ok(None) };
+    ) -> Result<(), Refusal> {
+        let Some(other) = self.routing.fallback(routed, tried) else { return Ok(()) };
         if other.shard != routed.shard {
             match self.try_acquire_permit(&other) {
                 Ok(free) => *permit = free,
                 Err(full) if matches!(other.pin, PinOutcome::Created | PinOutcome::Moved) => return Err(full),
-                Err(_) => return Ok(None),
+                Err(_) => return Ok(()),
             }
         }
 
-        Ok(Some(other))
+        *routed = other;
+        Ok(())
     }
 
     /// Returns the connector for the request's shard or service.

@@ -1,4 +1,4 @@
-//! Opens connections to shards and services for tunnels and fast-path requests.
+//! Opens connections to shards and services.
 
 mod attempts;
 mod connect;
@@ -19,10 +19,8 @@ use tokio::{
     time::{sleep_until, timeout},
 };
 
-pub(crate) use self::{
-    attempts::{Attempts, Next},
-    connect::{Connect, Failure},
-};
+pub(crate) use self::attempts::Attempts;
+use self::{attempts::Next, connect::Failure};
 use crate::{ProxyState, http1::refusal::Refusal, limits::ShardPermit};
 
 /// The `TCP_USER_TIMEOUT` of a tunnel while its shard fails its health checks. TCP keepalive is enabled for as long as
@@ -57,8 +55,9 @@ pub(crate) async fn dial(
         let address = next_address(shared, routed, permit, attempts).await?;
 
         let began = Instant::now();
-        let result = Connect::new(shared, routed, attempts).to(address, client).await;
-        exclude_queue_time(shared, attempts, began);
+        let result = connect::to(shared, routed, attempts, address, client).await;
+        // A long wait in a shard's queue must not use up the retries.
+        attempts.exclude(began.elapsed().saturating_sub(shared.settings.load().upstream.connect_timeout));
 
         match result {
             Ok(stream) => {
@@ -71,33 +70,13 @@ pub(crate) async fn dial(
                 tracing::debug!(%address, attempt = attempts.count(), "connect failed: {reason}");
 
                 on_failure(routed);
-                fail_over(shared, routed, permit, attempts)?;
+                shared.report_failure(routed.shard);
+                if attempts.is_complete() {
+                    shared.fail_over(routed, &attempts.shards(), permit)?;
+                }
             }
         }
     }
-}
-
-/// Keeps a long wait in a shard's queue from using up the retries.
-pub(crate) fn exclude_queue_time(shared: &ProxyState, attempts: &mut Attempts, began: Instant) {
-    attempts.exclude(began.elapsed().saturating_sub(shared.settings.load().upstream.connect_timeout));
-}
-
-/// Reports a failed connection attempt. Once all addresses of the shard have failed, moves the request to another shard
-/// if it may fail over.
-pub(crate) fn fail_over(
-    shared: &ProxyState,
-    routed: &mut Routed,
-    permit: &mut Option<ShardPermit>,
-    attempts: &Attempts,
-) -> Result<(), Refusal> {
-    shared.report_failure(routed.shard);
-
-    if attempts.is_complete()
-        && let Some(other) = shared.another_shard_with_permit(routed, &attempts.shards(), permit)?
-    {
-        *routed = other;
-    }
-    Ok(())
 }
 
 /// Prepares a new connection for ordinary requests. TCP keepalive detects a lost server while a request waits for its
@@ -118,7 +97,7 @@ pub(crate) fn configure_for_requests(tcp: &TcpStream, delivery_timeout: Option<D
 ///
 /// # Errors
 /// Fails once the attempts or the time limit are exhausted.
-pub(crate) async fn next_address(
+async fn next_address(
     shared: &ProxyState,
     routed: &mut Routed,
     permit: &mut Option<ShardPermit>,
@@ -148,9 +127,7 @@ pub(crate) async fn next_address(
             return Ok(address);
         }
 
-        if let Some(other) = shared.another_shard_with_permit(routed, &attempts.shards(), permit)? {
-            *routed = other;
-        }
+        shared.fail_over(routed, &attempts.shards(), permit)?;
     }
 
     loop {

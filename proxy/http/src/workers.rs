@@ -128,7 +128,7 @@ mod tests {
         let workers = start(3).unwrap();
         let (open, total) = (IntGauge::new("open", "-").unwrap(), IntCounter::new("total", "-").unwrap());
         let connections = Connections::new(workers.len(), open, total);
-        let budgets = Budgets::new(Capacity::default(), std::sync::Arc::default());
+        let budgets = Budgets::new(Capacity::default(), 1, std::sync::Arc::default());
         let admit = || connections.admit(budgets.reserve(None, Cost::default()).unwrap());
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let (served, seen) = mpsc::channel();

@@ -70,6 +70,8 @@ pub struct MeetingCheck {
     restored: Mutex<BTreeMap<ShardName, ProtectionRange>>,
     /// It is replaced only while `shards` is locked.
     rejoin: ArcSwap<RejoinPolicy>,
+    /// The version that each shard's page names. Requests read it without the lock of `shards`.
+    versions: ArcSwap<Vec<(ShardName, String)>>,
     /// The time at which an operator last requested new results.
     requested: Mutex<Option<Instant>>,
     /// Wakes the inspectors of all shards for their next check. One notification costs less than a timer per inspector.

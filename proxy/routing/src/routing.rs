@@ -5,6 +5,7 @@ mod bridges;
 pub mod decider;
 mod media_loss;
 pub mod overrides;
+pub mod retries;
 pub mod service;
 mod spellings;
 #[cfg(test)]
@@ -17,7 +18,6 @@ use http::{HeaderName, HeaderValue};
 use proxy_base::{clock::Clock, events::Events, metrics::Metrics};
 use proxy_config::Front;
 use router_core::{
-    placement,
     preference::{Preference, Releases},
     room::{KeyHasher, RoomKey, RoomName, Target},
     router::{Decision, Outcome, Refusal, Route, Router},
@@ -473,73 +473,5 @@ impl Routing {
     /// Returns a shard's name for the log.
     pub(crate) fn shard_name(&self, shard: ShardId) -> Option<String> {
         self.router.shards().name(shard).map(ShardName::to_string)
-    }
-
-    /// Returns whether the room is currently pinned to this shard.
-    pub fn is_pinned_to(&self, room: RoomKey, shard: ShardId) -> bool {
-        self.router.route(room, self.clock.now()) == Route::Pinned(shard)
-    }
-
-    /// Returns whether the room's next request would go to a different shard.
-    pub fn has_left(&self, room: RoomKey, shard: ShardId) -> bool {
-        let now = self.clock.now();
-        match self.router.look(room, now) {
-            Route::Awaited(_) if self.router.is_contested(room, now) => false,
-            Route::Pinned(at) | Route::Awaited(at) => at != shard,
-            Route::Lost(_) => self.router.any(0, None).is_some_and(|other| other != shard),
-            Route::Unknown => {
-                let shards = self.router.shards();
-                !shards.get(shard).is_some_and(Shard::takes_rooms) && shards.destinations(Some(shard)).next().is_some()
-            }
-        }
-    }
-
-    /// Chooses another shard after all shards in `tried` failed to accept a connection.
-    ///
-    /// A pinned request cannot go elsewhere, unless this request created the pin and no other request has used it yet.
-    pub fn fallback(&self, routed: &Routed, tried: &[ShardId]) -> Option<Routed> {
-        let shards = self.router.shards();
-        let preference = match &routed.room {
-            Some((key, name)) => self.preference(*key, name, &routed.releases),
-            None => self.router.preference(routed.releases.with_page(None).as_ref(), None),
-        };
-
-        // A page follows its room's pin only while that shard is up.
-        let is_up = shards.get(routed.shard).is_some_and(Shard::can_carry_calls);
-        let (shard, pin) = match (routed.pin, routed.key()) {
-            _ if routed.service.is_some() || routed.is_bound => return None,
-            (PinOutcome::Found, _) => return None,
-            (PinOutcome::Previewed, Some(key))
-                if is_up && self.router.look(key, self.clock.now()) != Route::Unknown =>
-            {
-                return None;
-            }
-            // Other replicas already know the pin and may have sent participants to that shard.
-            (PinOutcome::Created | PinOutcome::Moved, _) if self.cluster.is_some() => return None,
-            (PinOutcome::Created | PinOutcome::Moved, Some(key)) => {
-                let _deciding = self.decider.decide()?;
-                let decision = self.router.decide_again(key, self.clock.now(), tried, preference.as_ref()).ok()?;
-                (decision.shard, self.record_decision(key, decision, preference.as_ref(), tried))
-            }
-            (_, key) => {
-                let key = key.unwrap_or_else(|| RoomKey(rand::random()));
-                let mut order = placement::order(key, &shards, preference.as_ref());
-
-                // A request without a room may be for a script, which browsers cache for a year. It must come from the
-                // same release as its page, so such a request only fails over to a shard of that release.
-                let release = routed.shard().map(|shard| &shard.labels.release);
-                let is_equivalent = |id| {
-                    routed.pin != PinOutcome::Roomless || shards.get(id).map(|shard| &shard.labels.release) == release
-                };
-                (order.find(|shard| !tried.contains(shard) && is_equivalent(*shard))?, routed.pin)
-            }
-        };
-
-        match (&routed.room, pin) {
-            (Some((key, name)), PinOutcome::Moved) => self.notify_listener(*key, name, shard, pin),
-            (Some((key, _)), PinOutcome::Previewed) => drop(self.record_page(*key, shard).map(tokio::spawn)),
-            _ => {}
-        }
-        Some(Routed { shard, pin, shards, ..routed.clone() })
     }
 }

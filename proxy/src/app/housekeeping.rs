@@ -49,6 +49,7 @@ pub(super) async fn run(shared: Arc<ProxyState>, started: Instant) {
                     pool.sweep(settings.upstream.pool_idle);
                     pool.sweep_failed(&shards);
                 }
+                shared.files.sweep(&shared.budgets);
                 shared.budgets.tick(&shards, std::time::Instant::now());
 
                 let local_errors = &shared.metrics.budgets.local_errors;

@@ -4,7 +4,6 @@ use std::{path::Path, sync::Arc, time::Duration};
 
 use anyhow::Context;
 use arc_swap::ArcSwap;
-use pingora::{proxy::http_proxy, server::configuration::ServerConf};
 use proxy_acme::{Acme, AcmeMetrics};
 use proxy_base::{
     events::{Category, Severity},
@@ -15,7 +14,7 @@ use proxy_config::Config;
 use proxy_haproxy::metrics::PeeringMetrics;
 use proxy_http::{
     ProxyState,
-    forward::PingoraHooks,
+    file_cache::FileCache,
     limits::{Budgets, Capacity, Connections, Limits},
     pool::Pool,
     serve::{ConnectionHandler, listen::accept},
@@ -60,8 +59,6 @@ const INITIAL_DISCOVERY_TIMEOUT: Duration = Duration::from_secs(5);
 /// Maximum time that startup waits for the first meeting check after discovery, so that the first rooms are not placed
 /// on broken shards.
 const FIRST_CHECK_TIMEOUT: Duration = Duration::from_secs(4);
-/// Retry limit for pingora. `upstream.connect_attempts` is at most 20, and pingora connects up to twice per attempt.
-const MAX_ATTEMPTS: usize = 64;
 
 /// The started components of a process that does not accept connections yet.
 pub(super) struct Components {
@@ -195,7 +192,8 @@ impl Components {
             tunnels,
             meetings,
             limits: Limits::default(),
-            budgets: Budgets::new(capacity, Arc::clone(metrics)),
+            budgets: Budgets::new(capacity, workers.len(), Arc::clone(metrics)),
+            files: FileCache::default(),
             pools: std::array::from_fn(|_| Pool::new(workers.len())),
             connector,
             failure_reports,
@@ -311,10 +309,7 @@ impl Components {
         let (shutting_down, shutting_down_rx) = watch::channel(false);
         let (close_idle, close_idle_rx) = watch::channel(false);
 
-        let hooks = PingoraHooks::new(Arc::clone(&shared), shutting_down_rx.clone());
-        let proxy = Arc::new(http_proxy(&Arc::new(pingora_conf()), hooks));
         let handler = ConnectionHandler {
-            proxy,
             shared: Arc::clone(&shared),
             shutting_down: shutting_down_rx,
             close_idle: close_idle_rx,
@@ -388,14 +383,4 @@ pub(super) struct Serving {
     pub(super) shutting_down: watch::Sender<bool>,
     /// Signal to close idle keep-alive connections immediately.
     pub(super) close_idle: watch::Sender<bool>,
-}
-
-/// Builds the pingora configuration. Pingora is used as a library and neither listens nor handles signals.
-fn pingora_conf() -> ServerConf {
-    ServerConf {
-        // `PingoraHooks` counts attempts itself, because it knows which requests may go to another shard and the limit
-        // can change on reload.
-        max_retries: MAX_ATTEMPTS,
-        ..ServerConf::default()
-    }
 }

@@ -22,6 +22,8 @@ pub(crate) fn owners<'a>(shared: &'a ProxyState, admin: &'a AdminState) -> Vec<&
         tunnels: _,
         budgets: _,
         pools: _,
+        // Copies last only a minute.
+        files: _,
         failure_reports: _,
         // Rates are counted anew, which gives each source one more burst.
         limits: _,

@@ -1,8 +1,4 @@
 //! A strict scanner that finds the end of a chunked body (RFC 9112 §7.1) and the position of its data.
-//!
-//! Pingora decodes the body itself, but needs this scanner for two reasons. Pingora must not see any byte of the next
-//! request, which may arrive in the same TCP segment, and it mistakes some malformed chunk sizes for the end of the
-//! body. The connection is closed if the scanner rejects the input.
 
 use std::ops::Range;
 

@@ -1,17 +1,17 @@
-//! Finds the end of a response body.
+//! Finds the end and the content of an HTTP/1 body.
 
 use bytes::BytesMut;
 
 use super::chunks::{ChunkScanner, MalformedChunk};
 
-/// The remaining part of a response body that is being streamed to the client.
+/// The remaining part of a body that is being received.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ResponseBody {
     /// Number of bytes remaining.
     Length(u64),
     /// The body ends after the last chunk.
     Chunked(ChunkScanner),
-    /// The body ends when the shard closes the connection.
+    /// The body ends when the server closes the connection.
     UntilClose,
 }
 
@@ -41,21 +41,27 @@ impl ResponseBody {
 
     /// Like [`Self::take`], and reduces `bytes` to the content of the body, without chunk framing and trailers.
     pub fn decode(&mut self, bytes: &mut BytesMut) -> Result<usize, MalformedChunk> {
-        let Self::Chunked(chunks) = self else {
+        if !matches!(self, Self::Chunked(_)) {
             let body_len = self.take(bytes)?;
             bytes.truncate(body_len);
             return Ok(body_len);
+        }
+
+        let encoded = std::mem::replace(bytes, BytesMut::with_capacity(bytes.len()));
+        self.decode_into(&encoded, bytes)
+    }
+
+    /// Like [`Self::take`], and appends the content of the body to `content`.
+    pub fn decode_into(&mut self, bytes: &[u8], content: &mut BytesMut) -> Result<usize, MalformedChunk> {
+        let Self::Chunked(chunks) = self else {
+            return self.take(bytes).inspect(|body_len| content.extend_from_slice(&bytes[..*body_len]));
         };
 
-        let mut content = BytesMut::with_capacity(bytes.len());
         let end = chunks.scan_data(bytes, |range| content.extend_from_slice(&bytes[range]))?;
         if end.is_some() {
             *self = Self::Length(0);
         }
-
-        let body_len = end.unwrap_or(bytes.len());
-        *bytes = content;
-        Ok(body_len)
+        Ok(end.unwrap_or(bytes.len()))
     }
 }
 

@@ -1,58 +1,38 @@
-//! A client connection that exposes one request at a time to pingora.
-//!
-//! Pingora accepts any stream that implements its `IO` trait. This stream is a plain socket with buffers that are
-//! allocated on demand, so an idle connection uses almost no memory and a tunnel can take over the socket. Pingora can
-//! read only the body of the current request; pipelined data stays in `read_buffer` for the next request.
-
-mod body;
+//! The connection of an HTTP/1 client. Its buffer is allocated on demand, so an idle connection uses almost no memory.
 
 use std::{
-    fmt,
     future::poll_fn,
     io,
     net::SocketAddr,
-    os::fd::AsRawFd,
-    pin::Pin,
-    sync::Arc,
     task::{Context, Poll, ready},
     time::Duration,
 };
 
-use async_trait::async_trait;
 use bytes::{Buf, BytesMut};
-use pingora::protocols::{
-    GetProxyDigest, GetSocketDigest, GetTimingDigest, Peek, Shutdown, SocketDigest, Ssl, TimingDigest, UniqueID,
-    UniqueIDType, raw_connect::ProxyDigest,
-};
 use proxy_base::{
     socket_options,
     stream::{OverTcp, poll_read_into},
 };
-use tokio::{
-    io::{AsyncRead, AsyncWrite, AsyncWriteExt, ReadBuf},
-    net::TcpStream,
-    time::Instant,
-};
+use tokio::{io::AsyncWriteExt, net::TcpStream, time::Instant};
 
-use self::body::Body;
 use super::{
-    head::{self, Head, HeadError, MAX_SMALL_BODY},
+    chunks::ChunkScanner,
+    head,
     linger::{LINGER_TIMEOUT, close_gracefully},
     refusal::Refusal,
+    response_body::ResponseBody,
     transport::Transport,
 };
-use crate::limits::{BodyPace, ConnectionPermit};
+use crate::{
+    info::{Framing, HeadError},
+    limits::ConnectionPermit,
+};
 
-/// Maximum number of bytes buffered from the client while a response is pending. Large enough for a small body.
-const MAX_READ_BUFFER: usize = MAX_SMALL_BODY;
+/// Maximum size of one read, and of the data that is buffered while a response is pending.
+const MAX_READ_BUFFER: usize = 16 * 1024;
 
-/// Maximum number of body bytes returned by one read.
-const BODY_CHUNK: usize = 16 * 1024;
-
-/// Maximum number of buffered response bytes. Pingora writes the head and the body in two calls and then flushes.
-/// Combining them saves a system call and a wake-up of the client. Body data is never held back, so that the client
-/// receives all available data even if the body is cut short.
-const MAX_WRITE_BUFFER: usize = 16 * 1024;
+/// Size of a response that is certain to fit into the socket's buffer.
+const SMALL_RESPONSE: usize = 16 * 1024;
 
 /// Time allowed for sending a final response that may not fit into the socket's buffer, such as `front.error_page`.
 const LARGE_RESPONSE_TIMEOUT: Duration = Duration::from_secs(10);
@@ -63,12 +43,8 @@ pub(crate) struct ClientStream {
     peer: SocketAddr,
     /// Data read from the socket but not yet consumed.
     read_buffer: BytesMut,
-    /// Data written by pingora but not yet sent. Empty and unallocated between requests.
-    write_buffer: BytesMut,
-    /// The part of the current request's body that pingora has not read yet.
-    body: Body,
-    /// Minimum transfer rate of the request body.
-    pace: BodyPace,
+    /// The part of the current request's body that has not been read yet.
+    body: ResponseBody,
     pub(crate) permit: ConnectionPermit,
 }
 
@@ -87,21 +63,7 @@ pub(crate) enum ReadHeadError {
 
 impl ClientStream {
     pub(crate) fn new(tcp: impl Into<Transport>, peer: SocketAddr, permit: ConnectionPermit) -> Self {
-        let pace = BodyPace::new(Duration::ZERO, 1);
-        Self {
-            tcp: tcp.into(),
-            peer,
-            read_buffer: BytesMut::new(),
-            write_buffer: BytesMut::new(),
-            body: Body::Length(0),
-            pace,
-            permit,
-        }
-    }
-
-    /// Sets the minimum transfer rate for the current request's body.
-    pub(crate) fn set_body_pace(&mut self, pace: BodyPace) {
-        self.pace = pace;
+        Self { tcp: tcp.into(), peer, read_buffer: BytesMut::new(), body: ResponseBody::Length(0), permit }
     }
 
     /// Returns the client's address: the socket's peer, or the source address from a PROXY header.
@@ -121,11 +83,6 @@ impl ClientStream {
 
     pub(crate) fn socket(&self) -> &TcpStream {
         self.tcp.tcp()
-    }
-
-    /// Returns the socket, unless the connection uses TLS.
-    pub(crate) fn plain_socket(&self) -> Option<&TcpStream> {
-        (!self.is_tls()).then(|| self.tcp.tcp())
     }
 
     /// Waits for the first byte of the next request without holding a buffer. Returns `false` if the client
@@ -156,8 +113,8 @@ impl ClientStream {
         poll_read_into(&mut self.tcp, cx, &mut self.read_buffer, MAX_READ_BUFFER).map_ok(|read| read > 0)
     }
 
-    /// Reads, validates and consumes a request head of at most `max` bytes before `deadline`.
-    pub(crate) async fn read_head(&mut self, max: usize, deadline: Instant) -> Result<(Head, BytesMut), ReadHeadError> {
+    /// Reads and consumes a request head of at most `max` bytes before `deadline`.
+    pub(crate) async fn read_head(&mut self, max: usize, deadline: Instant) -> Result<BytesMut, ReadHeadError> {
         let mut scanned = 0;
         loop {
             if self.drop_empty_lines() {
@@ -165,14 +122,7 @@ impl ClientStream {
             }
 
             if let Some(end) = head::find_end(&self.read_buffer, scanned).map_err(ReadHeadError::Refused)? {
-                if end > max {
-                    return Err(ReadHeadError::TooLarge);
-                }
-
-                let bytes = self.read_buffer.split_to(end);
-                let head = head::parse(&bytes).map_err(ReadHeadError::Refused)?;
-                self.body = head.framing.into();
-                return Ok((head, bytes));
+                return if end > max { Err(ReadHeadError::TooLarge) } else { Ok(self.read_buffer.split_to(end)) };
             }
 
             if self.read_buffer.len() >= max {
@@ -188,48 +138,33 @@ impl ClientStream {
         }
     }
 
-    /// Buffers the current request's body until it is complete or the buffer is full, so that a slow client does not
-    /// tie up a shard (like HAProxy's `option http-buffer-request`).
-    ///
-    /// # Errors
-    /// Fails with a refusal if the body is malformed or too slow, and with `None` if the client disconnected.
-    pub(crate) async fn buffer_body(&mut self) -> Result<(), Option<Refusal>> {
-        let mut body = self.body;
-        let mut scanned = 0;
-        loop {
-            let complete = body.ends_in(&self.read_buffer[scanned..]).map_err(|_| Refusal::Head(HeadError::Framing))?;
-            scanned = self.read_buffer.len();
-            if complete || scanned >= MAX_READ_BUFFER {
-                return Ok(());
-            }
+    /// Sets the framing of the body that follows the head.
+    pub(crate) fn expect_body(&mut self, framing: Framing) {
+        self.body = match framing {
+            Framing::Length(length) => ResponseBody::Length(length),
+            Framing::Chunked => ResponseBody::Chunked(ChunkScanner::for_request()),
+        };
+    }
 
-            self.pace.start_waiting(Instant::now().into_std());
-            match tokio::time::timeout(self.pace.remaining(), poll_fn(|cx| self.poll_fill(cx))).await {
-                Ok(Ok(true)) => {}
-                Ok(Ok(false) | Err(_)) => return Err(None),
-                Err(_) => return Err(Some(Refusal::BodyTimeout)),
-            }
-
-            let result = self.pace.record_read(self.read_buffer.len() - scanned, Instant::now().into_std());
-            result.map_err(|_| Refusal::BodyTimeout)?;
+    /// Appends the next part of the request body to `content`, and returns whether it was the last. Fails with a refusal
+    /// if the body is malformed, and with `None` if the client has disconnected.
+    pub(crate) fn poll_content(
+        &mut self,
+        cx: &mut Context<'_>,
+        content: &mut BytesMut,
+    ) -> Poll<Result<bool, Option<Refusal>>> {
+        if self.read_buffer.is_empty() && !ready!(self.poll_fill(cx)).unwrap_or(false) {
+            return Poll::Ready(Err(None));
         }
+
+        let used = self.body.decode_into(&self.read_buffer, content).map_err(|_| Refusal::Head(HeadError::Framing))?;
+        self.read_buffer.advance(used);
+        Poll::Ready(Ok(self.body.is_complete()))
     }
 
-    /// Returns the buffered part of the current request's body, possibly followed by pipelined data.
-    pub(crate) fn buffered_body(&self) -> &[u8] {
+    /// Returns the data that has been read but not consumed.
+    pub(crate) fn unread(&self) -> &[u8] {
         &self.read_buffer
-    }
-
-    /// Takes the current request's body of `length` bytes. [`Self::buffer_body`] must have buffered all of it.
-    pub(crate) fn take_small_body(&mut self, length: usize) -> BytesMut {
-        self.body = Body::Length(0);
-        self.read_buffer.split_to(length)
-    }
-
-    /// Returns whether the previous request's body is consumed and its response sent, so that the next byte starts a
-    /// new request.
-    pub(crate) fn at_request_boundary(&self) -> bool {
-        self.body == Body::Length(0) && self.write_buffer.is_empty()
     }
 
     /// Writes all of `bytes` and flushes.
@@ -262,21 +197,10 @@ impl ClientStream {
 
     /// Sends a final response and closes the connection gracefully, so that a reset does not discard the response.
     pub(crate) async fn respond_and_close(mut self, response: &[u8]) {
-        let time_limit = if response.len() > MAX_WRITE_BUFFER { LARGE_RESPONSE_TIMEOUT } else { LINGER_TIMEOUT };
-        let send = async {
-            self.flush().await?;
-            self.tcp.write_all(response).await
-        };
-
-        if let Ok(Ok(())) = tokio::time::timeout(time_limit, send).await {
+        let time_limit = if response.len() > SMALL_RESPONSE { LARGE_RESPONSE_TIMEOUT } else { LINGER_TIMEOUT };
+        if let Ok(Ok(())) = tokio::time::timeout(time_limit, self.tcp.write_all(response)).await {
             self.close().await;
         }
-    }
-
-    /// Resolves when the client disconnects. Data received in the meantime is buffered, up to a limit.
-    pub(crate) async fn disconnected(&mut self) {
-        // An I/O error also counts as a disconnect.
-        let _ = poll_fn(|cx| self.poll_disconnect(cx)).await;
     }
 
     /// Returns the transport, the unconsumed input and the connection permit.
@@ -284,142 +208,15 @@ impl ClientStream {
         (self.tcp, self.read_buffer, self.permit)
     }
 
-    /// Sends the contents of `write_buffer`.
-    fn poll_send(&mut self, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
-        while !self.write_buffer.is_empty() {
-            match ready!(Pin::new(&mut self.tcp).poll_write(cx, &self.write_buffer))? {
-                0 => return Poll::Ready(Err(io::ErrorKind::WriteZero.into())),
-                sent => self.write_buffer.advance(sent),
-            }
-        }
-
-        self.write_buffer = BytesMut::new();
-        Poll::Ready(Ok(()))
-    }
-
-    /// Reads into `read_buffer` while the response is pending, in order to detect a client disconnect.
-    fn poll_disconnect(&mut self, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
+    /// Resolves when the client disconnects or its connection fails. Data that arrives meanwhile is buffered.
+    pub(crate) fn poll_disconnect(&mut self, cx: &mut Context<'_>) -> Poll<()> {
         while self.read_buffer.len() < MAX_READ_BUFFER {
-            if !ready!(self.poll_fill(cx))? {
-                return Poll::Ready(Ok(()));
+            if !ready!(self.poll_fill(cx)).unwrap_or(false) {
+                return Poll::Ready(());
             }
         }
 
-        // The buffer is full. No waker is registered on purpose: the shard's response will wake the task.
+        // The buffer is full. No waker is registered on purpose: the server will wake the task.
         Poll::Pending
-    }
-}
-
-impl AsyncRead for ClientStream {
-    fn poll_read(mut self: Pin<&mut Self>, cx: &mut Context<'_>, buf: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
-        let this = &mut *self;
-        let visible = match this.body {
-            Body::Length(0) => return this.poll_disconnect(cx),
-            Body::Length(left) => usize::try_from(left).unwrap_or(usize::MAX),
-            Body::Chunked(_) => usize::MAX,
-        };
-        let visible = visible.min(buf.remaining()).min(BODY_CHUNK);
-
-        if this.read_buffer.is_empty() {
-            let mut part = ReadBuf::new(buf.initialize_unfilled_to(visible));
-            let Poll::Ready(result) = Pin::new(&mut this.tcp).poll_read(cx, &mut part) else {
-                this.pace.start_waiting(Instant::now().into_std());
-                return Poll::Pending;
-            };
-            result?;
-
-            let read = part.filled();
-            let in_time = this.pace.record_read(read.len(), Instant::now().into_std());
-            in_time.map_err(|slow| io::Error::new(io::ErrorKind::TimedOut, slow))?;
-
-            let body_len = this.body.take(read)?;
-            this.read_buffer.extend_from_slice(&read[body_len..]);
-            buf.advance(body_len);
-        } else {
-            let visible = visible.min(this.read_buffer.len());
-            let body_len = this.body.take(&this.read_buffer[..visible])?;
-            buf.put_slice(&this.read_buffer[..body_len]);
-            this.read_buffer.advance(body_len);
-        }
-
-        Poll::Ready(Ok(()))
-    }
-}
-
-impl AsyncWrite for ClientStream {
-    fn poll_write(mut self: Pin<&mut Self>, cx: &mut Context<'_>, bytes: &[u8]) -> Poll<io::Result<usize>> {
-        let is_head = self.write_buffer.is_empty() && bytes.starts_with(b"HTTP/1.");
-        if is_head && bytes.len() <= MAX_WRITE_BUFFER {
-            self.write_buffer.extend_from_slice(bytes);
-            return Poll::Ready(Ok(bytes.len()));
-        }
-
-        if self.write_buffer.is_empty() || self.write_buffer.len() + bytes.len() > MAX_WRITE_BUFFER {
-            ready!(self.poll_send(cx))?;
-            return Pin::new(&mut self.tcp).poll_write(cx, bytes);
-        }
-
-        self.write_buffer.extend_from_slice(bytes);
-        // The bytes are buffered, so report them as written. The next write or flush sends any remainder.
-        match self.poll_send(cx) {
-            Poll::Ready(Err(error)) => Poll::Ready(Err(error)),
-            Poll::Ready(Ok(())) | Poll::Pending => Poll::Ready(Ok(bytes.len())),
-        }
-    }
-
-    fn poll_flush(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
-        ready!(self.poll_send(cx))?;
-        Pin::new(&mut self.tcp).poll_flush(cx)
-    }
-
-    fn poll_shutdown(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
-        ready!(self.poll_send(cx))?;
-        Pin::new(&mut self.tcp).poll_shutdown(cx)
-    }
-}
-
-#[async_trait]
-impl Shutdown for ClientStream {
-    async fn shutdown(&mut self) {
-        // Ignore errors, because the client may have disconnected already.
-        let _ = poll_fn(|cx| self.poll_send(cx)).await;
-        self.close().await;
-    }
-}
-
-impl UniqueID for ClientStream {
-    fn id(&self) -> UniqueIDType {
-        self.tcp.tcp().as_raw_fd()
-    }
-}
-
-impl Ssl for ClientStream {}
-
-#[async_trait]
-impl Peek for ClientStream {}
-
-// Pingora's digests (its metadata about a connection) are left empty. Filling them would cost one `getpeername` call
-// per request, and the peer address is already known from `accept`.
-impl GetTimingDigest for ClientStream {
-    fn get_timing_digest(&self) -> Vec<Option<TimingDigest>> {
-        Vec::new()
-    }
-}
-
-impl GetProxyDigest for ClientStream {
-    fn get_proxy_digest(&self) -> Option<Arc<ProxyDigest>> {
-        None
-    }
-}
-
-impl GetSocketDigest for ClientStream {
-    fn get_socket_digest(&self) -> Option<Arc<SocketDigest>> {
-        None
-    }
-}
-
-impl fmt::Debug for ClientStream {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "client {}", self.peer)
     }
 }

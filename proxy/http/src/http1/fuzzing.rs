@@ -1,14 +1,11 @@
 //! Fuzz targets for request heads and chunked bodies.
 
-use super::{
-    chunks::ChunkScanner,
-    head::{self, Framing, Head, HeadError},
-};
+use super::{chunks::ChunkScanner, head};
+use crate::info::{Framing, HeadError};
 pub use crate::serve::proxy_protocol::fuzzing::header as proxy_header;
 
-/// Parses the first request head in `data`, as if the data arrived `step` bytes at a time. Returns its offset and the
-/// head.
-pub(crate) fn read_head(data: &[u8], step: usize) -> Result<Option<(usize, Head)>, HeadError> {
+/// Returns the first request head in `data`, as if the data arrived `step` bytes at a time.
+pub(crate) fn find_head(data: &[u8], step: usize) -> Result<Option<&[u8]>, HeadError> {
     let (mut start, mut seen, mut received) = (0, 0, 0);
     loop {
         received = data.len().min(received + step);
@@ -18,7 +15,7 @@ pub(crate) fn read_head(data: &[u8], step: usize) -> Result<Option<(usize, Head)
         }
         let ahead = &data[start..received];
         if let Some(end) = head::find_end(ahead, seen)? {
-            return Ok(Some((start, head::parse(&ahead[..end])?)));
+            return Ok(Some(&ahead[..end]));
         }
         if received == data.len() {
             return Ok(None);
@@ -30,15 +27,14 @@ pub(crate) fn read_head(data: &[u8], step: usize) -> Result<Option<(usize, Head)
 /// Checks that a request head ends at the same offset however the input is split, and that an accepted head is
 /// unambiguous.
 pub fn head(data: &[u8]) {
-    let Ok(Some((start, head))) = read_head(data, data.len().max(1)) else { return };
+    let Ok(Some(bytes)) = find_head(data, data.len().max(1)) else { return };
+    let Ok(head) = head::parse(bytes) else { return };
     let step = 1 + usize::from(data[0]) % 9;
-    if start == 0 {
-        assert_eq!(read_head(data, step), Ok(Some((start, head.clone()))), "in pieces of {step}");
-    }
-    let bytes = &data[start..start + head.len];
-    let path = head.path(bytes);
+    assert_eq!(find_head(data, step), Ok(Some(bytes)), "in pieces of {step}");
+
+    let path = head.url.path;
     assert!(path.is_empty() || path == b"*" || path.starts_with(b"/"), "invalid path");
-    assert!(!path.contains(&b'?') && head.routing_input(bytes).query.is_none_or(|query| !query.contains(&b'#')));
+    assert!(!path.contains(&b'?') && head.url.query.is_none_or(|query| !query.contains(&b'#')));
     // An independent check, derived from the grammar rather than from the parser.
     let text = bytes.strip_suffix(b"\r\n\r\n").expect("a head ends with an empty line");
     let lines = || text.split(|&byte| byte == b'\n').skip(1);

@@ -7,11 +7,8 @@ use proxy_config::Front;
 use router_core::room::NameTooLong;
 use thiserror::Error;
 
-use super::{
-    head::HeadError,
-    response::{LocalResponse, PLAIN_TEXT},
-};
-use crate::limits::OverBudget;
+use super::response::{LocalResponse, PLAIN_TEXT};
+use crate::{info::HeadError, limits::OverBudget};
 
 /// Reason why the proxy sends its own error response instead of a shard's response.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Error)]

@@ -12,7 +12,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-use parking_lot::Mutex;
+use parking_lot::{Mutex, MutexGuard};
 use proxy_base::{
     log::throttle::LogThrottle,
     metrics::{Budget, GaugeGuard, Label, Metrics},
@@ -23,10 +23,12 @@ use tokio::time::{sleep, timeout};
 use super::{
     cost::{Cost, Destination},
     ledger::{Capacity, Charge, Ledger, MemoryUse},
+    ledgers::Ledgers,
     progress::Progress,
     share::PRESSURE,
     source::Source,
 };
+use crate::workers;
 
 /// Interval at which the first waiting request of a source checks the budgets again.
 const RETRY_INTERVAL: Duration = Duration::from_millis(10);
@@ -36,16 +38,19 @@ const TIME_WAIT: Duration = Duration::from_secs(60);
 /// The waiting requests of one source for one destination. Tokio's mutex serves them in order of arrival.
 type Queues = HashMap<(Option<Source>, Option<Destination>), Arc<tokio::sync::Mutex<()>>>;
 
+/// Ports of closed connections, with the times at which they become free.
+type ClosedPorts = VecDeque<(Instant, Charge)>;
+
 /// Error for work that does not fit into a budget. It has been counted and logged.
 #[derive(Clone, Copy, Debug)]
 pub struct OverBudget(pub(crate) Budget);
 
 /// The budgets, shared by all workers.
 pub struct Budgets {
-    ledger: Mutex<Ledger>,
+    ledgers: Ledgers,
     queues: Mutex<Queues>,
-    /// Ports of closed connections, with the times at which they become free.
-    time_wait: Mutex<VecDeque<(Instant, Charge)>>,
+    /// One list for each worker.
+    time_wait: Box<[Mutex<ClosedPorts>]>,
     /// Number of body parts that transfers have forwarded while any request was waiting for a budget. Waiting requests
     /// watch it to detect that buffers will become free.
     progress: AtomicU64,
@@ -54,11 +59,11 @@ pub struct Budgets {
 }
 
 impl Budgets {
-    pub fn new(capacity: Capacity, metrics: Arc<Metrics>) -> Arc<Self> {
+    pub fn new(capacity: Capacity, workers: usize, metrics: Arc<Metrics>) -> Arc<Self> {
         let budgets = Self {
-            ledger: Mutex::default(),
+            ledgers: Ledgers::new(workers),
             queues: Mutex::default(),
-            time_wait: Mutex::default(),
+            time_wait: (0..workers).map(|_| Mutex::default()).collect(),
             throttles: Default::default(),
             progress: AtomicU64::new(0),
             metrics,
@@ -69,27 +74,32 @@ impl Budgets {
 
     /// Changes the size of the budgets. Work in progress continues even if it no longer fits.
     pub fn set_capacity(&self, capacity: Capacity) {
-        self.ledger.lock().set_capacity(capacity);
+        self.ledgers.change_all(|_, ledger| ledger.set_capacity(capacity));
         self.export();
     }
 
     pub fn set_measured_memory(&self, measured: MemoryUse) {
-        self.ledger.lock().set_measured_memory(measured);
+        self.ledgers.change_all(|part, ledger| {
+            let old_tunnels = if part == 0 { measured.old_tunnels } else { 0 };
+            ledger.set_measured_memory(MemoryUse { old_tunnels, ..measured });
+        });
     }
 
     /// Returns whether any request other than signalling is in progress, or data waits for a receiver.
     pub fn has_transfers(&self) -> bool {
-        self.ledger.lock().has_transfers()
+        self.ledgers.read(None, Ledger::has_transfers)
     }
 
     /// Updates the number of addresses of each shard, releases the ports whose `TIME_WAIT` has ended, and updates the
     /// metrics. Must be called periodically.
     pub fn tick(&self, shards: &ShardSet, now: Instant) {
         let addresses = shards.iter().map(|shard| (Destination::Shard(shard.id).index(), shard.addresses.len() as u64));
-        self.ledger.lock().addresses = addresses.filter(|(_, count)| *count > 1).collect();
+        self.ledgers.change(0, |ledger| ledger.addresses = addresses.filter(|(_, count)| *count > 1).collect());
 
-        while let Some((_, charge)) = self.time_wait.lock().pop_front_if(|(free_at, _)| *free_at <= now) {
-            self.ledger.lock().remove(charge);
+        for (part, closed) in self.time_wait.iter().enumerate() {
+            while let Some((_, charge)) = closed.lock().pop_front_if(|(free_at, _)| *free_at <= now) {
+                self.ledgers.change(part, |ledger| ledger.remove(charge));
+            }
         }
 
         self.queues.lock().retain(|_, queue| Arc::strong_count(queue) > 1);
@@ -97,21 +107,36 @@ impl Budgets {
     }
 
     fn export(&self) {
-        let ledger = self.ledger.lock();
-        for &budget in Budget::ALL {
-            self.metrics.budgets.set(budget, ledger.utilisation(budget), ledger.limit(budget));
-        }
+        self.ledgers.read(None, |ledger| {
+            for &budget in Budget::ALL {
+                self.metrics.budgets.set(budget, ledger.utilisation(budget), ledger.limit(budget));
+            }
+        });
+    }
+
+    pub(crate) fn limit(&self, budget: Budget) -> u64 {
+        self.ledgers.read(None, |ledger| ledger.limit(budget))
     }
 
     /// Returns whether any of `budgets` is so full that each source is limited to its share of it.
     pub(crate) fn is_under_pressure(&self, budgets: &[Budget]) -> bool {
-        let ledger = self.ledger.lock();
-        budgets.iter().any(|budget| ledger.utilisation(*budget) >= PRESSURE)
+        let is_full = |ledger: &Ledger| budgets.iter().any(|budget| ledger.utilisation(*budget) >= PRESSURE);
+        !self.ledgers.is_light() && self.ledgers.read(None, is_full)
     }
 
     /// Returns the number of open connections of a source.
     pub(crate) fn connections_of(&self, source: Source) -> u64 {
-        self.ledger.lock().held(source, Budget::Connections)
+        self.held(source, Budget::Connections)
+    }
+
+    fn held(&self, source: Source, budget: Budget) -> u64 {
+        self.ledgers.read(Some(source), |ledger| ledger.held(source, budget))
+    }
+
+    /// Returns the first budget into which new work does not fit, and a guard to hold until the work has been added.
+    fn check(&self, charge: Charge) -> (Result<(), Budget>, Option<MutexGuard<'_, ()>>) {
+        let guard = self.ledgers.lock_if_scarce();
+        (if guard.is_some() { self.ledgers.read(charge.source, |ledger| ledger.check(charge)) } else { Ok(()) }, guard)
     }
 
     /// Reserves resources for new work, or refuses it.
@@ -122,12 +147,16 @@ impl Budgets {
     /// Like [`Self::reserve`], but a failure does not count as a refusal.
     pub(crate) fn try_reserve(self: &Arc<Self>, source: Option<Source>, cost: Cost) -> Result<Reservation, Budget> {
         let charge = Charge { source, cost };
-        let mut ledger = self.ledger.lock();
-        ledger.check(charge)?;
-        ledger.add(charge);
+        let (fits, _guard) = self.check(charge);
+        fits?;
 
-        let may_autotune = cost.buffers == 0 || ledger.has_few_transfers();
-        Ok(Reservation { budgets: Arc::clone(self), charge, may_autotune, excess: 0 })
+        let part = current_part();
+        let may_autotune = self.ledgers.change(part.into(), |ledger| {
+            let may_autotune = cost.buffers == 0 || ledger.has_few_transfers();
+            ledger.add(charge);
+            may_autotune
+        });
+        Ok(Reservation { budgets: Arc::clone(self), charge, part, may_autotune, excess: 0 })
     }
 
     /// Like [`Self::reserve`], but waits up to `limit` for the resources. If the memory or buffers budget is the one
@@ -159,7 +188,7 @@ impl Budgets {
 
             // Extend a wait for memory only if the source has transfers. Waiting requests hold memory too, and if they
             // alone fill the source's share, no transfer will ever free it.
-            let has_transfers = source.is_none_or(|source| self.ledger.lock().held(source, Budget::Buffers) > 0);
+            let has_transfers = source.is_none_or(|source| self.held(source, Budget::Buffers) > 0);
             let is_advancing = !limit.is_zero() && self.progress.load(Relaxed) != progress;
 
             match self.try_reserve(source, cost) {
@@ -173,11 +202,9 @@ impl Budgets {
     fn refuse(&self, source: Option<Source>, budget: Budget) -> OverBudget {
         self.metrics.budgets.refusals.inc(budget);
         if let Some(times) = self.throttles[budget.index()].due(Instant::now()) {
-            let ledger = self.ledger.lock();
-            let utilisation = ledger.utilisation(budget);
-            let limit = ledger.limit(budget);
-            let held = source.map(|source| ledger.held(source, budget));
-            drop(ledger);
+            let (utilisation, limit) =
+                self.ledgers.read(None, |ledger| (ledger.utilisation(budget), ledger.limit(budget)));
+            let held = source.map(|source| self.held(source, budget));
 
             let setting = match budget {
                 Budget::Connections => "front.max_connections",
@@ -208,11 +235,18 @@ impl fmt::Debug for Budgets {
     }
 }
 
+/// Returns the index of the ledger that this thread writes to.
+fn current_part() -> u16 {
+    u16::try_from(workers::current_index()).unwrap_or(0)
+}
+
 /// Resources that a piece of work holds until this value is dropped.
 #[derive(Debug)]
 pub struct Reservation {
     budgets: Arc<Budgets>,
     charge: Charge,
+    /// The ledger that has the charge.
+    part: u16,
     /// Whether the kernel may grow the socket's receive buffer by itself (autotuning). A transfer is allowed that only
     /// if few others are in progress.
     pub(crate) may_autotune: bool,
@@ -229,7 +263,7 @@ impl Reservation {
     pub(crate) fn take(&mut self) -> Self {
         let charge = mem::take(&mut self.charge);
         let excess = mem::take(&mut self.excess);
-        Self { budgets: Arc::clone(&self.budgets), charge, may_autotune: self.may_autotune, excess }
+        Self { budgets: Arc::clone(&self.budgets), charge, part: self.part, may_autotune: self.may_autotune, excess }
     }
 
     /// Charges this reservation to another source. Fails if it does not fit into that source's share.
@@ -238,22 +272,37 @@ impl Reservation {
             return Ok(());
         }
 
-        let mut ledger = self.budgets.ledger.lock();
-        ledger.remove(self.charge);
+        self.unbook();
         self.charge.source = source;
-        let result = ledger.check(self.charge);
-        ledger.add(self.charge);
-        drop(ledger);
+        let (fits, _guard) = self.budgets.check(self.charge);
+        self.part = self.book();
+        fits.map_err(|budget| self.budgets.refuse(source, budget))
+    }
 
-        result.map_err(|budget| self.budgets.refuse(source, budget))
+    fn unbook(&self) {
+        self.budgets.ledgers.change(self.part.into(), |ledger| {
+            ledger.remove(self.charge);
+            ledger.excess -= u64::from(self.excess);
+        });
+    }
+
+    /// Adds the resources to this thread's ledger, and returns its index.
+    fn book(&self) -> u16 {
+        let part = current_part();
+        self.budgets.ledgers.change(part.into(), |ledger| {
+            ledger.add(self.charge);
+            ledger.excess += u64::from(self.excess);
+        });
+        part
     }
 
     /// Changes the cost of work that has already been admitted.
     pub(crate) fn set(&mut self, cost: Cost) {
-        let mut ledger = self.budgets.ledger.lock();
-        ledger.remove(self.charge);
-        self.charge.cost = cost;
-        ledger.add(self.charge);
+        let before = mem::replace(&mut self.charge.cost, cost);
+        self.budgets.ledgers.change(self.part.into(), |ledger| {
+            ledger.remove(Charge { cost: before, ..self.charge });
+            ledger.add(self.charge);
+        });
     }
 
     /// Merges the reservations of a client connection and an upstream socket into that of a tunnel.
@@ -276,7 +325,7 @@ impl Reservation {
 
         self.may_autotune = false;
         self.set_buffers(bytes);
-        if self.excess == 0 || self.budgets.ledger.lock().allows_excess() {
+        if self.excess == 0 || self.budgets.ledgers.read(None, Ledger::allows_excess) {
             return Ok(());
         }
 
@@ -288,16 +337,13 @@ impl Reservation {
     /// recorded as excess instead of being refused. A source whose downloads fill its share therefore does not lose its
     /// calls.
     pub(crate) fn set_buffers(&mut self, bytes: u32) {
-        let mut ledger = self.budgets.ledger.lock();
-        ledger.remove(self.charge);
-        ledger.excess -= u64::from(self.excess);
+        self.unbook();
+        let (fits, _guard) =
+            self.budgets.check(Charge { cost: Cost { buffers: bytes, ..Cost::default() }, ..self.charge });
 
-        let fits = ledger.check(Charge { cost: Cost { buffers: bytes, ..Cost::default() }, ..self.charge }).is_ok();
-        self.charge.cost.buffers = if fits { bytes } else { 0 };
+        self.charge.cost.buffers = if fits.is_ok() { bytes } else { 0 };
         self.excess = bytes - self.charge.cost.buffers;
-
-        ledger.add(self.charge);
-        ledger.excess += u64::from(self.excess);
+        self.part = self.book();
     }
 
     pub(crate) fn release_buffers(&mut self) {
@@ -308,8 +354,8 @@ impl Reservation {
 
     /// Fails if the work holds excess data, and its receiver has made no progress for too long.
     pub(crate) fn check_stall(&self, progress: &Progress) -> Result<(), OverBudget> {
-        let is_overdue =
-            self.excess > 0 && progress.stalled_for() >= self.budgets.ledger.lock().stall_timeout(progress.is_reading);
+        let timeout = || self.budgets.ledgers.read(None, |ledger| ledger.stall_timeout(progress.is_reading));
+        let is_overdue = self.excess > 0 && progress.stalled_for() >= timeout();
         if is_overdue { Err(self.budgets.refuse(self.source(), Budget::Memory)) } else { Ok(()) }
     }
 
@@ -326,16 +372,14 @@ impl Reservation {
         if self.charge.source.is_some() {
             let charge =
                 Charge { cost: Cost { upstream: self.charge.cost.upstream, ..Cost::default() }, ..self.charge };
-            self.budgets.ledger.lock().add(charge);
-            self.budgets.time_wait.lock().push_back((Instant::now() + TIME_WAIT, charge));
+            self.budgets.ledgers.change(self.part.into(), |ledger| ledger.add(charge));
+            self.budgets.time_wait[usize::from(self.part)].lock().push_back((Instant::now() + TIME_WAIT, charge));
         }
     }
 }
 
 impl Drop for Reservation {
     fn drop(&mut self) {
-        let mut ledger = self.budgets.ledger.lock();
-        ledger.remove(self.charge);
-        ledger.excess -= u64::from(self.excess);
+        self.unbook();
     }
 }

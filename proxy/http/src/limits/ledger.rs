@@ -64,6 +64,8 @@ pub(super) struct Charge {
 /// The resources in use, in total and by source.
 #[derive(Debug, Default)]
 pub(super) struct Ledger {
+    /// Number of ledgers that share the limits.
+    parts: u64,
     limits: Amounts,
     /// Bytes that the whole process may use.
     memory: u64,
@@ -88,6 +90,35 @@ pub(super) struct Ledger {
 }
 
 impl Ledger {
+    pub(super) fn part_of(parts: usize) -> Self {
+        Self { parts: parts as u64, ..Self::default() }
+    }
+
+    /// Adds the totals of another part, and what `source` holds there. All parts have the same limits and measurements.
+    pub(super) fn include(&mut self, part: &Self, source: Option<Source>) {
+        fn add(sums: &mut [u64], amounts: &[u64]) {
+            sums.iter_mut().zip(amounts).for_each(|(sum, amount)| *sum += amount);
+        }
+
+        (self.limits, self.memory, self.in_use, self.measured) = (part.limits, part.memory, part.in_use, part.measured);
+        self.addresses.extend(&part.addresses);
+        self.excess += part.excess;
+        self.transfers += part.transfers;
+        add(&mut self.total, &part.total);
+
+        self.ports.resize(self.ports.len().max(part.ports.len()), 0);
+        add(&mut self.ports, &part.ports);
+        if let Some((source, held)) = source.and_then(|source| part.sources.get_key_value(&source)) {
+            add(self.sources.entry(*source).or_default(), held);
+        }
+    }
+
+    /// Returns whether this part uses less than half of its equal share of every budget.
+    pub(super) fn is_light(&self) -> bool {
+        self.measured < PRESSURE
+            && self.total.iter().zip(&self.limits).all(|(used, limit)| used * self.parts * 2 < *limit)
+    }
+
     pub(super) fn set_capacity(&mut self, Capacity { connections, files, ports, memory }: Capacity) {
         self.limits = [connections, files, ports, memory / 2, memory / 5 * 2].map(|limit| limit.max(1));
         self.memory = memory;
@@ -131,7 +162,7 @@ impl Ledger {
 
     /// Returns whether so few transfers are in progress that their socket buffers may exceed their reservations.
     pub(super) fn has_few_transfers(&self) -> bool {
-        self.total[Budget::Buffers.index()] < self.limit(Budget::Buffers) / 64 && self.measured <= 0.0
+        self.total[Budget::Buffers.index()] * self.parts < self.limit(Budget::Buffers) / 64 && self.measured <= 0.0
     }
 
     /// Returns the size of a budget.
@@ -168,11 +199,6 @@ impl Ledger {
 
     /// Returns the first budget into which new work does not fit.
     pub(super) fn check(&self, Charge { source, cost }: Charge) -> Result<(), Budget> {
-        // Shortcut for the usual case: if every budget is less than half full, no source's share needs to be computed.
-        if self.measured < PRESSURE && self.total.iter().zip(&self.limits).all(|(used, limit)| *used < limit / 2) {
-            return Ok(());
-        }
-
         let held = source.and_then(|source| self.sources.get(&source)).copied().unwrap_or_default();
         for (&budget, _) in Budget::ALL.iter().zip(cost.amounts()).filter(|(_, amount)| *amount > 0) {
             let (utilisation, limit) = self.level(budget, cost.upstream.map(Destination::index));

@@ -31,7 +31,7 @@ fn take_port(pool: &Pool, (shard, address, owner): PoolKey, idle_timeout: Durati
         pool.take(&plain, (ShardId(shard.0 + 1), owner), &[address], idle_timeout).is_none(),
         "got another shard's connection"
     );
-    Some(pool.take(&plain, (shard, owner), &[address], idle_timeout)?.0.tcp().local_addr().unwrap().port())
+    Some(pool.take(&plain, (shard, owner), &[address], idle_timeout)?.stream.tcp().local_addr().unwrap().port())
 }
 
 #[tokio::test]
@@ -44,7 +44,7 @@ async fn pool_is_lifo_and_skips_dead_connections() {
     chatty.1.write_all(b"HTTP/1.1 408 Too slow\r\n\r\n").await.unwrap();
     chatty.0.readable().await.unwrap();
     for ours in [first.0, second.0, closed.0, chatty.0] {
-        pool.keep(&Connector::default(), key, ShardStream::Plain(ours), 9);
+        pool.keep(&Connector::default(), (key.0, key.2), Connection::new(ShardStream::Plain(ours), key.1), 9);
     }
     assert_eq!(take_port(&pool, key, LONG), Some(second_port));
     assert!(take_port(&pool, key, LONG).is_some());
@@ -56,12 +56,12 @@ async fn pool_is_lifo_and_skips_dead_connections() {
 async fn excess_and_expired_connections_are_closed() {
     let (pool, key, [first, second, third, fourth]) = pool_with_sockets().await;
     for ours in [first.0, second.0, third.0] {
-        pool.keep(&Connector::default(), key, ShardStream::Plain(ours), 2);
+        pool.keep(&Connector::default(), (key.0, key.2), Connection::new(ShardStream::Plain(ours), key.1), 2);
     }
     assert_eq!(pool.count(), 2);
     assert_eq!(take_port(&pool, key, Duration::ZERO), None, "all connections have expired");
     assert_eq!(pool.count(), 0);
-    pool.keep(&Connector::default(), key, ShardStream::Plain(fourth.0), 2);
+    pool.keep(&Connector::default(), (key.0, key.2), Connection::new(ShardStream::Plain(fourth.0), key.1), 2);
     pool.sweep(LONG);
     assert_eq!(pool.count(), 1);
     pool.sweep(Duration::ZERO);
@@ -79,8 +79,8 @@ async fn plain_connection_is_neither_kept_nor_taken_once_tls_or_a_proxy_header_i
     with_header.set_send_proxy(Some(ProxyVersion::V1));
     for changed in [tls, with_header] {
         let (pool, key, [before, after]) = pool_with_sockets().await;
-        pool.keep(&Connector::default(), key, ShardStream::Plain(before.0), 9);
-        pool.keep(&changed, key, ShardStream::Plain(after.0), 9);
+        pool.keep(&Connector::default(), (key.0, key.2), Connection::new(ShardStream::Plain(before.0), key.1), 9);
+        pool.keep(&changed, (key.0, key.2), Connection::new(ShardStream::Plain(after.0), key.1), 9);
         assert_eq!(pool.count(), 1);
         assert!(pool.take(&changed, (key.0, None), &[key.1], LONG).is_none());
     }
@@ -105,7 +105,7 @@ async fn sweep_closes_tls_connections_with_unread_data_or_replaced_settings() {
         theirs.write_all(data.as_bytes()).await.unwrap();
         theirs.flush().await.unwrap();
         assert_eq!(ours.read_u8().await.unwrap(), b'a');
-        pool.keep(&connector, key, ours, 9);
+        pool.keep(&connector, (key.0, key.2), Connection::new(ours, key.1), 9);
         shard_ends.push(theirs);
     }
     pool.sweep(LONG);

@@ -4,7 +4,7 @@ use std::borrow::Cow;
 
 use percent_encoding::percent_decode;
 
-use crate::http1::head::HeadError;
+use crate::info::HeadError;
 
 /// A path in the form in which routes are matched.
 #[derive(Debug, Default, PartialEq, Eq)]

@@ -6,8 +6,9 @@ use proxy_config::Redirect;
 
 use super::host;
 use crate::{
-    http1::{forwarded::Origin, head::HeadError, response::LocalResponse},
-    info::RequestInfo,
+    forwarded::Origin,
+    http1::response::LocalResponse,
+    info::{HeadError, RequestInfo},
 };
 
 pub(super) const HTTPS_PORT: u16 = 443;

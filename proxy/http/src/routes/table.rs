@@ -12,8 +12,8 @@ use super::{
     path::{self, NormalPath, PathPattern},
 };
 use crate::{
-    http1::{head::HeadError, response::LocalResponse},
-    info::RequestInfo,
+    http1::response::LocalResponse,
+    info::{HeadError, RequestInfo},
 };
 
 /// All routes, in order of precedence.

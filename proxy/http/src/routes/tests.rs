@@ -36,7 +36,7 @@ impl Fixture {
         let (line, host) = first.rsplit_once(' ').unwrap();
         let headers: String = headers.lines().map(|header| format!("{header}\r\n")).collect();
         let bytes = format!("{line} HTTP/1.1\r\nHost: {host}\r\n{headers}\r\n").into_bytes();
-        let request = RequestInfo::from_head(&head::parse(&bytes).unwrap(), &bytes);
+        let request = head::parse(&bytes).unwrap();
         let peer = SocketAddr::new(peer.parse().unwrap(), 1);
         let origin = Origin::new(peer, &self.routes.trusted);
         let arrival = Arrival { listener: "[::]:80".parse().unwrap(), peer, origin: &origin };

@@ -1,22 +1,19 @@
 //! The steps between reading a request head and forwarding the request, for both HTTP/1.1 and HTTP/2.
 
-use std::{mem, net::IpAddr, sync::Arc, time::Instant};
+use std::{net::IpAddr, sync::Arc, time::Instant};
 
 use common::net::is_private;
 use proxy_base::{joining::Failure, metrics::RequestOutcome};
 use proxy_routing::routing::{RequestTarget, Routed, service::Service};
 use router_core::room::{Request, Target};
 
-use super::{ConnectionHandler, requester::Requester};
+use super::ConnectionHandler;
 use crate::{
     bosh,
-    forward::RequestContext,
+    exchange::{Admitted, Client, Exchange, RequestBody},
     grace::wait_for_restart,
-    http1::{
-        head::{Head, HeadError},
-        refusal::Refusal,
-    },
-    info::RequestInfo,
+    http1::refusal::Refusal,
+    info::{Framing, HeadError, RequestInfo},
     join_steps,
     limits::Source,
     room_api::Api,
@@ -40,17 +37,15 @@ impl<R: Into<Option<Refusal>>> From<R> for NotForwarded {
 }
 
 impl ConnectionHandler {
-    /// Applies the limits and the routes, chooses the destination, buffers the body and waits for a permit. Returns the
-    /// context with which to forward the request.
-    pub(super) async fn dispatch<R: Requester>(
-        &self,
-        client: &mut R,
-        head: &Head,
-        request: &RequestInfo<'_>,
-        arrival: Arrival<'_>,
-        settings: &Settings,
-    ) -> Result<RequestContext, NotForwarded> {
-        let mut steps = Steps::begin(self, client, head, request, arrival, settings)?;
+    /// Applies the limits and the routes, chooses the destination, buffers the body and waits for a permit.
+    pub(super) async fn dispatch<'a>(
+        &'a self,
+        client: &mut impl Client,
+        request: &'a RequestInfo<'a>,
+        arrival: Arrival<'a>,
+        settings: &'a Settings,
+    ) -> Result<Exchange<'a>, NotForwarded> {
+        let mut steps = Steps::begin(self, client, request, arrival, settings)?;
 
         let destination = steps.find_room().await?;
         let routed = steps.choose_shard(destination).await?;
@@ -69,26 +64,23 @@ enum Destination<'a> {
 }
 
 /// A request on its way through [`ConnectionHandler::dispatch`].
-struct Steps<'a, R> {
+struct Steps<'a, 'c, C> {
     handler: &'a ConnectionHandler,
-    client: &'a mut R,
-    head: &'a Head,
+    client: &'c mut C,
     request: &'a RequestInfo<'a>,
     arrival: Arrival<'a>,
     settings: &'a Settings,
     address: Option<IpAddr>,
     source: Option<Source>,
     started: Instant,
-    /// Whether the client still waits for `100 Continue`.
-    needs_continue: bool,
+    body: RequestBody,
 }
 
-impl<'a, R: Requester> Steps<'a, R> {
+impl<'a, 'c, C: Client> Steps<'a, 'c, C> {
     /// Applies the limits of the request's source.
     fn begin(
         handler: &'a ConnectionHandler,
-        client: &'a mut R,
-        head: &'a Head,
+        client: &'c mut C,
         request: &'a RequestInfo<'a>,
         arrival: Arrival<'a>,
         settings: &'a Settings,
@@ -104,8 +96,8 @@ impl<'a, R: Requester> Steps<'a, R> {
         // head has been read.
         client.reservation().assign(source)?;
 
-        let needs_continue = head.expects_continue;
-        Ok(Self { handler, client, head, request, arrival, settings, address, source, started, needs_continue })
+        let body = RequestBody::new(request, &settings.front);
+        Ok(Self { handler, client, request, arrival, settings, address, source, started, body })
     }
 
     /// Applies the routes, and reads the room from the URL or the body.
@@ -142,8 +134,8 @@ impl<'a, R: Requester> Steps<'a, R> {
             return Err(self.reply(reply));
         }
 
-        handler.admit_room(&mut target.target, self.source, self.head.websocket || self.is_post())?;
-        if self.head.websocket {
+        handler.admit_room(&mut target.target, self.source, self.request.is_websocket || self.is_post())?;
+        if self.request.is_websocket {
             self.await_restart(&target.target).await?;
         }
         let is_file = matches!(target.target, Target::File(_) | Target::Roomless);
@@ -159,25 +151,24 @@ impl<'a, R: Requester> Steps<'a, R> {
     }
 
     /// Refuses what the shard must not get, buffers the body, and waits for memory and for the shard's permit.
-    async fn admit(&mut self, mut routed: Routed) -> Result<RequestContext, NotForwarded> {
-        let Self { handler, head, request, arrival, settings, source, started, .. } = *self;
+    async fn admit(mut self, mut routed: Routed) -> Result<Exchange<'a>, NotForwarded> {
+        let Self { handler, request, arrival, settings, source, started, .. } = self;
 
         self.refuse_lost_upgrade(&routed)?;
         if self.is_post() && bosh::is_call(&request.url) {
             self.check_telephone_call(&mut routed).await?;
         }
 
-        let forwards_expect = R::FORWARDS_EXPECT && self.needs_continue;
+        let forwards_expect = C::FORWARDS_EXPECT && self.body.needs_continue();
         if !forwards_expect && let Err(refusal) = self.read_body().await {
             handler.shared.count(&routed, refusal.map_or(RequestOutcome::ClientGone, |_| RequestOutcome::Refused));
             return Err(refusal.into());
         }
 
-        let simple = self.client.simple(head, request.method);
         // Signalling needs no buffers, so it never waits behind downloads.
-        let is_signalling = head.websocket || (self.is_post() && simple.is_some());
-        let simple = if settings.upstream.fast_path && routed.service.is_none() { simple } else { None };
-        let uses_pingora = simple.is_none() && !head.websocket;
+        let is_signalling = request.is_websocket || (self.is_post() && self.body.is_received());
+        let is_simple = routed.service.is_none() && self.body.is_received() && request.framing != Framing::Chunked;
+        let uses_pingora = !(request.is_websocket || (is_simple && settings.upstream.fast_path));
 
         let reservation =
             handler.reserve_upstream(self.client.gone(), &mut routed, source, !is_signalling, uses_pingora).await?;
@@ -185,11 +176,10 @@ impl<'a, R: Requester> Steps<'a, R> {
 
         let proxy_addresses = if settings.needs_proxy_header(&routed) { self.client.proxy_addresses() } else { None };
         let origin = arrival.origin.for_client(self.address);
-        let mut ctx = RequestContext::new(routed, permit, reservation, origin, arrival.peer, proxy_addresses, started);
-        ctx.is_private = head.authenticates_connection;
-        ctx.simple = simple;
-        ctx.forwards_expect = forwards_expect;
-        Ok(ctx)
+        let (shared, shutting_down, peer) = (&*handler.shared, &handler.shutting_down, arrival.peer);
+        let admitted =
+            Admitted { shared, settings, shutting_down, request, origin, peer, proxy_addresses, uses_pingora, started };
+        Ok(Exchange::new(admitted, self.body, routed, permit, reservation))
     }
 
     /// Replaces `target` if a request to one of Jitsi's HTTP APIs names its room in another way than a client does.
@@ -233,7 +223,7 @@ impl<'a, R: Requester> Steps<'a, R> {
     /// client would then wait for a minute.
     fn refuse_lost_upgrade(&self, routed: &Routed) -> Result<(), Refusal> {
         let path = self.request.url.path;
-        if !self.head.has_lost_upgrade || routed.service.is_some() || !join_steps::is_websocket_path(path) {
+        if !self.request.has_lost_upgrade || routed.service.is_some() || !join_steps::is_websocket_path(path) {
             return Ok(());
         }
 
@@ -257,12 +247,8 @@ impl<'a, R: Requester> Steps<'a, R> {
         Ok(())
     }
 
-    /// Buffers the start of the body. No server has the request yet, so the proxy sends `100 Continue` itself.
     async fn read_body(&mut self) -> Result<&[u8], Option<Refusal>> {
-        if mem::take(&mut self.needs_continue) {
-            self.client.send_continue(self.settings.front.write_timeout).await;
-        }
-        self.client.buffer().await
+        self.body.buffer(self.client, &self.settings.front).await
     }
 
     /// Logs and counts a response of the proxy itself.

@@ -14,27 +14,30 @@ use std::{
     net::SocketAddr,
     pin::{Pin, pin},
     sync::Arc,
-    task::{Context, Poll, ready},
+    task::{Context, Poll, Waker, ready},
     time::Duration,
 };
 
 use bytes::Bytes;
 use futures_util::{FutureExt, StreamExt, future::BoxFuture, stream::FuturesUnordered};
 use h2::{RecvStream, server::SendResponse};
-use http::Request;
+use http::{Request, header::CONTENT_LENGTH};
 use proxy_base::metrics::{Budget, GaugeGuard};
 use thiserror::Error;
 use tokio::time::{Instant, Sleep, sleep_until, timeout_at};
 
 use self::{
     close::End,
-    stream::{Endpoints, Outcome, Stream, StreamClient},
+    stream::{Endpoints, Outcome, Stream},
     wakeup::Wakeup,
 };
 use super::{ConnectionHandler, LAST_REQUEST_TIMEOUT};
 use crate::{
-    http1::{client::ClientStream, forwarded::Origin, head::Framing, refusal::Refusal},
-    http2::{ReadLimit, RequestBody, Responder, Socket, head},
+    exchange::StreamClient,
+    fields::decimal,
+    forwarded::Origin,
+    http1::{client::ClientStream, refusal::Refusal},
+    http2::{ReadLimit, Responder, Socket, request},
     limits::{Cost, Source},
     settings::Settings,
 };
@@ -133,7 +136,7 @@ async fn run<'a>(
         origin: Origin::new(endpoints.peer, settings.trusted()).over_tls(true),
         settings,
         source: permit.reservation.source(),
-        read_limit: ReadLimit::shared(),
+        read_limit: ReadLimit::default(),
         first_deadline: deadline,
         is_denied: false,
         accepted: 0,
@@ -287,9 +290,13 @@ impl Connection<'_, '_> {
             while let Poll::Ready(Some(outcome)) = self.requests.poll_next_unpin(&mut cx) {
                 self.idle_since = Instant::now();
                 self.cancelled = self.cancelled.saturating_add(u32::from(outcome == Outcome::Cancelled));
+                self.malformed += u32::from(outcome == Outcome::Malformed);
             }
         }
 
+        if self.malformed >= MAX_MALFORMED {
+            return Err(ConnectionError::TooManyMalformed);
+        }
         let cancels_too_many = self.cancelled > MAX_CANCELLED.max(self.accepted / 2);
         if cancels_too_many { Err(ConnectionError::TooManyResets) } else { Ok(()) }
     }
@@ -339,41 +346,30 @@ impl Connection<'_, '_> {
 
         let mut responder = Responder::new(respond, self.socket.total_sent());
         // A stream that the client has already reset must not cost a connection to a shard.
-        if responder.closed().now_or_never().is_some() {
+        if responder.poll_closed(&mut Context::from_waker(Waker::noop())).is_ready() {
             return Ok(());
         }
 
         let (parts, body) = request.into_parts();
-        let admitted = head::request(&parts, !body.is_end_stream()).map_err(Refusal::Head).and_then(|(head, bytes)| {
-            let body_length = if let Framing::Length(length) = head.framing { length } else { u64::MAX };
-            let cost = Cost::http2_request(bytes.len(), body_length);
-            Ok((head, bytes, handler.shared.budgets.reserve(self.source, cost)?))
-        });
+        let has_body = !body.is_end_stream();
+        let declared = || decimal(parts.headers.get(CONTENT_LENGTH)?.as_bytes());
+        let cost =
+            Cost::http2_request(request::size(&parts), if has_body { declared().unwrap_or(u64::MAX) } else { 0 });
 
-        match admitted {
-            Ok((head, bytes, reservation)) => {
-                let body = RequestBody::new(body, head.framing, front);
-                let origin = self.origin.clone();
-                let client = StreamClient { endpoints, body, responder, reservation };
-                let stream = Stream { handler, settings, origin, read_limit: self.read_limit.clone(), client };
-                self.requests.push(Box::pin(stream.serve(head, bytes)));
-                self.requests_wakeup.wake();
-            }
-            Err(refusal) => {
-                handler.record_refusal(endpoints.peer, refusal);
-                responder.send_local(
-                    &refusal.response(front.error_page.as_ref(), false),
-                    parts.method.as_str().as_bytes(),
-                    &front.response_headers,
-                );
-                self.idle_since = Instant::now();
-                self.malformed += u32::from(refusal != Refusal::Overloaded);
-            }
+        if let Ok(reservation) = handler.shared.budgets.reserve(self.source, cost) {
+            let (read_limit, proxy_addresses) = (self.read_limit.clone(), &endpoints.proxy_addresses);
+            let client = StreamClient { body, responder, reservation, read_limit, proxy_addresses };
+            let origin = self.origin.clone();
+            let mut stream = Stream { handler, endpoints, settings, origin, parts, has_body, client };
+
+            self.requests.push(Box::pin(async move { stream.serve().await }));
+            self.requests_wakeup.wake();
+        } else {
+            handler.record_refusal(endpoints.peer, Refusal::Overloaded);
+            responder.refuse(Refusal::Overloaded, false, parts.method.as_str().as_bytes(), front);
+            self.idle_since = Instant::now();
         }
 
-        if self.malformed >= MAX_MALFORMED {
-            return Err(ConnectionError::TooManyMalformed);
-        }
         if self.requests.len() > MAX_REQUESTS { Err(ConnectionError::TooManyResets) } else { Ok(()) }
     }
 

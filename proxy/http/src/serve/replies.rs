@@ -11,9 +11,9 @@ use super::ConnectionHandler;
 use crate::{
     access_log::{self, EndedRequest, Served},
     bosh,
+    forwarded::names_tls,
     http1::{
         client::{ClientStream, ReadHeadError},
-        forwarded::names_tls,
         refusal::Refusal,
         response::LocalResponse,
     },

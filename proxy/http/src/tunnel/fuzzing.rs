@@ -1,14 +1,6 @@
-//! Fuzz targets for WebSocket frames, upgrade requests and upgrade responses.
+//! Fuzz target for WebSocket frames.
 
-use http::HeaderValue;
-
-use super::{frames::FrameScanner, handshake::parse_response};
-use crate::http1::{
-    forwarded::Origin,
-    fuzzing::read_head,
-    head::HeadError,
-    upstream_head::{self, MAX_HEADERS, SHARD_HEADER},
-};
+use super::frames::FrameScanner;
 
 /// Checks that the scanner finds the message boundaries that the grammar defines, however the input is split.
 pub fn frames(data: &[u8]) {
@@ -49,42 +41,4 @@ fn end_of_frame(data: &[u8], start: usize) -> Option<usize> {
     };
     let mask = if second & 0x80 == 0 { 0 } else { 4 };
     Some(usize::try_from(length).unwrap_or(usize::MAX).saturating_add(start + header + mask))
-}
-
-/// Checks that adding the forwarding headers to an upgrade request preserves its target and body framing.
-pub fn upgrade(data: &[u8]) {
-    let Ok(Some((start, head))) = read_head(data, data.len().max(1)) else { return };
-    let bytes = &data[start..start + head.len];
-    let trusted = ["127.0.0.0/8".parse().expect("valid CIDR")];
-    for origin in
-        [Origin::new(([203, 0, 113, 9], 1).into(), &trusted), Origin::new(([127, 0, 0, 1], 1).into(), &trusted)]
-    {
-        let Some(sent) = upstream_head::head(bytes, &origin, b"1", &[]) else {
-            panic!("a validated head must be forwardable")
-        };
-        let reparsed = match read_head(&sent, sent.len()) {
-            Ok(Some((_, reparsed))) => reparsed,
-            // The added headers may exceed this proxy's header limit, but the shard has its own limit.
-            Err(HeadError::TooManyHeaders) => continue,
-            other => panic!("{other:?}: the forwarded head must be complete and valid"),
-        };
-        assert_eq!(reparsed.len, sent.len(), "the output must be exactly one request head");
-        assert_eq!(reparsed.path(&sent), head.path(bytes));
-        assert_eq!((reparsed.routing_input(&sent), reparsed.framing), (head.routing_input(bytes), head.framing));
-        assert_eq!(reparsed.websocket, head.websocket);
-    }
-}
-
-/// Checks that an upgrade response reaches the client as exactly one head, which names the shard unless it is an error.
-pub fn answer(data: &[u8]) {
-    let name = HeaderValue::from_static("shard-1");
-    let Ok(Some((answer, used))) = parse_response(data, &name) else { return };
-    assert!(used <= data.len());
-    let mut fields = [httparse::EMPTY_HEADER; MAX_HEADERS + 2];
-    let mut reparsed = httparse::Response::new(&mut fields);
-    let parsed = reparsed.parse(&answer.head).expect("the forwarded head is valid HTTP");
-    assert_eq!(parsed, httparse::Status::Complete(answer.head.len()), "the output must be exactly one response head");
-    assert_eq!(reparsed.code, Some(answer.status));
-    let named = reparsed.headers.iter().any(|field| field.name.eq_ignore_ascii_case(SHARD_HEADER));
-    assert!(named || answer.status >= 400);
 }

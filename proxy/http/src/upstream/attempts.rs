@@ -45,11 +45,6 @@ impl Attempts {
         Self { single_round: true, ..Self::default() }
     }
 
-    /// Creates the state for a request that uses a pooled connection.
-    pub(crate) fn reused() -> Self {
-        Self { connects: 1, ..Self::default() }
-    }
-
     /// Returns the number of connect calls so far.
     pub(crate) fn count(&self) -> u32 {
         self.connects
@@ -69,12 +64,6 @@ impl Attempts {
     pub(crate) fn add_server(&mut self, address: SocketAddr) {
         self.servers.push(address);
         self.connects += 1;
-    }
-
-    /// Clears the list of tried servers after a success. If a pooled connection then turns out to be stale, the retry
-    /// may use the same server again.
-    pub(crate) fn connected(&mut self) {
-        self.servers.clear();
     }
 
     /// Excludes time spent waiting for the shard's queue or grace period from the time limit of the attempts.

@@ -89,6 +89,7 @@ impl Checker {
             let checked = shards.entry(shard.name.clone()).or_insert_with(|| self.start_inspector(shard, tasks));
             checked.addresses = Arc::clone(&shard.addresses);
         }
+        self.state.publish_versions(&shards);
     }
 
     fn start_inspector(&self, shard: &Shard, tasks: &mut JoinSet<()>) -> CheckedShard {
@@ -190,6 +191,7 @@ impl Checker {
         if previous.is_some_and(|previous| previous.is_access_stale != seen.is_access_stale) {
             self.state.urgent.notify_one();
         }
+        self.state.publish_versions(&shards);
     }
 
     /// Assesses every shard, and updates the router for each shard whose fitness has changed.

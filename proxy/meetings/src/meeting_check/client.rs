@@ -9,7 +9,7 @@ use proxy_base::local_error;
 use proxy_config::Jitsi;
 use proxy_routing::shards::{
     connect::{Connector, ShardStream},
-    http::{Connection, Request, USER_AGENT},
+    http::{Connection, Request, ResponseHead, USER_AGENT},
     probe::MAX_TIMER_DELAY,
 };
 use tokio::time::{Instant, timeout_at};
@@ -117,6 +117,16 @@ impl Web {
         request: &Request,
         max_bytes: usize,
     ) -> Result<(u16, Vec<u8>), Failure> {
+        self.exchange(target, request, max_bytes).await.map(|(head, body)| (head.status, body))
+    }
+
+    /// Like [`Self::send`], but returns the whole head.
+    pub(super) async fn exchange(
+        &mut self,
+        target: Target<'_>,
+        request: &Request,
+        max_bytes: usize,
+    ) -> Result<(ResponseHead, Vec<u8>), Failure> {
         let exchange = async {
             self.0.take_if(|connection| !connection.is_reusable());
             let mut connection = match self.0.take() {
@@ -124,10 +134,10 @@ impl Web {
                 None => Connection::new(target.connect().await?),
             };
 
-            let status = connection.send(request).await.map_err(web_failure)?.status;
+            let head = connection.send(request).await.map_err(web_failure)?;
             let body = connection.body(max_bytes).await;
             self.0 = body.is_ok().then_some(connection);
-            Ok((status, body.unwrap_or_default()))
+            Ok((head, body.unwrap_or_default()))
         };
         timed(target.timeout, Box::pin(exchange)).await?.ok_or_else(|| Fault::Timeout("an HTTP request".into()).into())
     }

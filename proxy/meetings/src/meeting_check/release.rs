@@ -1,10 +1,10 @@
 //! Finds the shards that have a page's release of Jitsi. Browsers keep a script for a year under its `?v=` number.
 
-use std::time::Duration;
+use std::{collections::HashMap, sync::Arc, time::Duration};
 
 use router_core::shard::ShardName;
 
-use super::MeetingCheck;
+use super::{CheckedShard, MeetingCheck};
 
 /// Minimum interval between the inspections that requests for unknown numbers cause, because any client can send those.
 const REFRESH_INTERVAL: Duration = Duration::from_secs(10);
@@ -31,15 +31,17 @@ impl MeetingCheck {
 
     /// Returns the shards with this number, and the count of those with another.
     fn partition_by_release(&self, number: &[u8]) -> (Vec<ShardName>, usize) {
-        let (mut matching, mut others) = (Vec::new(), 0);
+        let versions = self.versions.load();
+        let matching = versions.iter().filter(|(_, version)| version.as_bytes() == number);
+        let matching: Vec<_> = matching.map(|(name, _)| name.clone()).collect();
 
-        for (name, shard) in &*self.shards.lock() {
-            match shard.observation.as_ref().map(|seen| seen.version.as_bytes()) {
-                None | Some(b"") => {}
-                Some(version) if version == number => matching.push(name.clone()),
-                Some(_) => others += 1,
-            }
-        }
+        let others = versions.len() - matching.len();
         (matching, others)
+    }
+
+    pub(super) fn publish_versions(&self, shards: &HashMap<ShardName, CheckedShard>) {
+        let versions = shards.iter().filter_map(|(name, shard)| Some((name, &shard.observation.as_ref()?.version)));
+        let known = versions.filter(|(_, version)| !version.is_empty());
+        self.versions.store(Arc::new(known.map(|(name, version)| (name.clone(), version.clone())).collect()));
     }
 }

@@ -24,6 +24,7 @@ impl Carry for MeetingCheck {
             rejoin: _,
             settings: _,
             verification: _,
+            versions: _,
             // These belong to one process.
             carried: _,
             restored: _,

@@ -154,7 +154,9 @@ mod tests {
         let url = Request::of(url.as_bytes());
         let Ok(Target::Room(room)) = classify(&url, &["room"]) else { panic!("{url:?} names no room") };
 
-        Participant::new(&room, &RequestInfo { url, user_agent: user_agent.as_bytes(), ..RequestInfo::default() })
+        let mut request = RequestInfo::default();
+        (request.url, request.user_agent) = (url, user_agent.as_bytes());
+        Participant::new(&room, &request)
     }
 
     fn is_asked(path: &str, jid: &str, user_agent: &str, mobile_apps: bool) -> bool {

@@ -14,7 +14,7 @@ use proxy_http::{
     meetings::XmppHooks,
     tunnel::{
         frames::{FrameScanner, text_frame, text_of},
-        handshake::send,
+        send,
     },
 };
 use proxy_routing::{replicas::sessions::SessionKey, routing::Routing};

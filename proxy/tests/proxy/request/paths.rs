@@ -1,5 +1,6 @@
 //! Behaviour that is the same on every forwarding path.
 
+mod files;
 mod guards;
 mod limits;
 mod resources;
@@ -177,16 +178,18 @@ async fn every_kind_of_response_is_forwarded() {
         wire.send(format!("HTTP/1.1 {}", CASES[index].1)).await;
     })
     .await;
-    for path in PATHS {
+    for path in PATHS_WITH_WEBSOCKET {
         let client = Client::start(path, &[("s1", shard.addr)], "").await;
         for (index, (method, sent, status, body)) in CASES.into_iter().enumerate() {
+            if path == Path::WebSocket && method != "GET" {
+                continue;
+            }
             let response = client.send(method, &format!("/{index}"), Body::None).await;
             assert_eq!(response, (status, body.to_owned()), "{path:?}: {sent}");
         }
     }
 }
 
-/// Only pingora adds `Date`, which shows that the setting selects the path.
 #[tokio::test]
 async fn response_head_is_repaired_and_interim_responses_are_dropped() {
     let shard = RawShard::responding_with(
@@ -196,10 +199,22 @@ async fn response_head_is_repaired_and_interim_responses_are_dropped() {
     .await;
     for path in PATHS_WITH_WEBSOCKET {
         let client = Client::start(path, &[("s1", shard.addr)], "").await;
-        let [date, others @ ..] =
-            client.response_headers(ROOM, ["date", "x-folded", "x-space", "keep-alive", "x-jitsi-shard"]).await;
-        assert_eq!(others, ["a b", "c", "", "s1"], "{path:?}");
-        assert_eq!(!date.is_empty(), path.is_pingora(), "{path:?}");
+        let names = ["date", "x-folded", "x-space", "keep-alive", "x-jitsi-shard"];
+        assert_eq!(client.response_headers(ROOM, names).await, ["", "a b", "c", "", "s1"], "{path:?}");
+    }
+}
+
+#[tokio::test]
+async fn response_head_may_have_64_kib() {
+    let shard = RawShard::start(|mut wire, head| async move {
+        let size: usize = head.split([' ', '/']).nth(2).unwrap().parse().unwrap();
+        let fields = format!("X-A: {}\r\n", text(993)).repeat(size);
+        wire.send(format!("HTTP/1.1 200 OK\r\n{fields}Content-Length: 0\r\n\r\n")).await;
+    })
+    .await;
+    for path in PATHS_WITH_WEBSOCKET {
+        let client = Client::start(path, &[("s1", shard.addr)], "").await;
+        assert_eq!([client.get("/65").await.0, client.get("/66").await.0], [200, 502], "{path:?}");
     }
 }
 
@@ -215,6 +230,7 @@ async fn shard_is_not_named_in_the_response_to_a_keep_alive_request() {
     }
 }
 
+/// Only pingora escapes some characters, which shows that the setting selects the transport.
 #[tokio::test]
 async fn target_is_forwarded_as_sent() {
     let shard = RawShard::mirror().await;
@@ -224,8 +240,9 @@ async fn target_is_forwarded_as_sent() {
         for target in ["//a/%7e%zz;b?", "/[a]|^?b={c}|`^[]\\", "/é?é"] {
             assert_eq!(forwarded(target).await, target, "{path:?}");
         }
-        if path == Path::Pingora {
-            assert_eq!(forwarded("/<a>`?b=\"c\"").await, "/%3Ca%3E%60?b=%22c%22");
+        if !path.is_http2() {
+            let sent = "/<a>`?b=\"c\"";
+            assert_eq!(forwarded(sent).await, if path.is_pingora() { "/%3Ca%3E%60?b=%22c%22" } else { sent });
         }
     }
 }
@@ -312,6 +329,33 @@ async fn bosh_session_without_a_room_stays_on_its_shard() {
                 let (status, body) = post(&format!("<body rid='{rid}' sid='{sid}'/>")).await;
                 assert!(status == 200 && !body.contains("item-not-found"), "{path:?}: {status} {body}");
             }
+        }
+    }
+}
+
+#[tokio::test]
+async fn bosh_session_is_found_late_in_a_chunked_response() {
+    let shard = |name: &'static str| {
+        RawShard::start(move |mut wire, head| async move {
+            let is_new = !String::from_utf8(wire.body(&head).await).unwrap().contains("sid");
+            wire.send("HTTP/1.1 200 OK\r\nConnection: close\r\nTransfer-Encoding: chunked\r\n\r\n").await;
+            let id = format!("{name}{}", fields(&head, "x-request-id")[0]);
+            for part in [" ".repeat(9000), "<body s".into(), format!("id='{}'/>", if is_new { &id } else { name })] {
+                wire.send(format!("{:x}\r\n{part}\r\n", part.len())).await;
+            }
+            wire.send("0\r\n\r\n").await;
+        })
+    };
+    let (a, b) = (shard("a").await, shard("b").await);
+    for path in PATHS {
+        let client = Client::start(path, &[("a", a.addr), ("b", b.addr)], "").await;
+        let post = async |body: &str| {
+            let (_, response) = client.send("POST", "/http-bind", Body::WithLength(body)).await;
+            response.split('\'').nth(1).unwrap().to_owned()
+        };
+        for _ in 0..12 {
+            let id = post("<body/>").await;
+            assert_eq!(post(&format!("<body sid='{id}'/>")).await, id[..1], "{path:?}");
         }
     }
 }

@@ -32,7 +32,7 @@ async fn large_responses_share_one_pipe_and_keep_both_connections() {
     let proxy = TestProxy::for_shards(&[("s1", shard.addr)], SETTINGS).await;
     let (mut wire, body, before) = (proxy.connect().await, pattern(LENGTH), pipe_descriptors(&proxy));
     for round in 0..3 {
-        assert!(wire.request(get("/libs/app.js")).await.body == body, "round {round}");
+        assert!(wire.request(get("/large.bin")).await.body == body, "round {round}");
     }
     assert_eq!((shard.heads().len(), pipe_descriptors(&proxy)), (1, before + 2));
     proxy.until_logged(&["roompin_access", &format!("\"bytes\":{LENGTH},")]).await;
@@ -47,7 +47,7 @@ async fn truncated_large_response_is_delivered_and_counted_as_a_shard_failure() 
     .await;
     let proxy = TestProxy::for_shards(&[("s1", shard.addr)], SETTINGS).await;
     let mut wire = proxy.connect().await;
-    wire.send(get("/libs/app.js")).await;
+    wire.send(get("/large.bin")).await;
     wire.head().await.unwrap();
     assert!(wire.read_to_eof().await == pattern(LENGTH));
     proxy.metric_reaches("roompin_requests_total{outcome=\"shard_failed\"", 1.0).await;
@@ -65,7 +65,7 @@ async fn client_disconnect_during_a_large_response_ends_only_that_request() {
     .await;
     let proxy = TestProxy::for_shards(&[("s1", shard.addr)], SETTINGS).await;
     let mut wire = proxy.connect().await;
-    wire.send(get("/libs/app.js")).await;
+    wire.send(get("/large.bin")).await;
     wire.read_bytes(LENGTH).await;
     wire.tcp.shutdown().await.unwrap();
     wire.read_bytes(LENGTH).await;

@@ -1,10 +1,11 @@
 use super::*;
+use crate::info::Framing;
 
-fn parsed(text: &str) -> Result<Head, HeadError> {
-    parse(text.as_bytes())
+fn parsed(text: &str) -> Result<RequestInfo<'static>, HeadError> {
+    parse(text.to_owned().leak().as_bytes())
 }
 
-fn get(fields: &str) -> Result<Head, HeadError> {
+fn get(fields: &str) -> Result<RequestInfo<'static>, HeadError> {
     parsed(&format!("GET /a?room=b HTTP/1.1\r\nHost: x\r\n{fields}\r\n"))
 }
 
@@ -22,8 +23,8 @@ fn finds_path_and_query() {
     ] {
         let text = format!("GET {target} HTTP/1.1\r\nHost: x\r\n\r\n");
         let head = parsed(&text).unwrap_or_else(|error| panic!("{target}: {error}"));
-        assert_eq!(str::from_utf8(head.path(text.as_bytes())), Ok(path), "{target}");
-        assert_eq!(head.routing_input(text.as_bytes()).query, query.map(str::as_bytes), "{target}");
+        assert_eq!(str::from_utf8(head.url.path), Ok(path), "{target}");
+        assert_eq!(head.url.query, query.map(str::as_bytes), "{target}");
     }
 }
 
@@ -35,39 +36,16 @@ fn detects_body_framing() {
 }
 
 #[test]
-fn detects_simple_requests() {
-    let simple = |start: &str, fields: &str| {
-        let head = parsed(&format!("{start} HTTP/1.1\r\nHost: x\r\n{fields}\r\n")).unwrap();
-        head.simple.map(|simple| (simple.body, simple.idempotent))
-    };
-    assert_eq!(simple("GET /a", ""), Some((0, true)));
-    assert_eq!(simple("POST /http-bind?room=a", ""), Some((0, false)));
-    assert_eq!(simple("POST /http-bind?room=a", "Content-Length: 16384\r\n"), Some((16_384, false)));
-    for (start, fields) in [
-        ("POST /a", "Content-Length: 16385\r\n"),
-        ("POST /a", "Content-Length: 1\r\nExpect: 100-continue\r\n"),
-        ("POST /a", "Transfer-Encoding: chunked\r\n"),
-        ("POST http://x/a", "Content-Length: 1\r\n"),
-        ("GET /a", "Content-Length: 1\r\n"),
-        ("PUT /a", "Content-Length: 1\r\n"),
-        ("DELETE /a", ""),
-        ("GET /a", "Upgrade: h2c\r\n"),
-    ] {
-        assert_eq!(simple(start, fields), None, "{start} {fields}");
-    }
-}
-
-#[test]
 fn detects_websocket_upgrade() {
     let upgrade = "Connection: keep-alive, Upgrade\r\nUpgrade: WebSocket\r\n";
-    assert_eq!(get(upgrade).map(|head| head.websocket), Ok(true));
-    assert_eq!(get("Upgrade: websocket\r\n").map(|head| head.websocket), Ok(false));
-    assert_eq!(get("Connection: upgrade\r\nUpgrade: h2c\r\n").map(|head| head.websocket), Ok(false));
-    assert_eq!(get(&format!("{upgrade}Content-Length: 0\r\n")).map(|head| head.websocket), Ok(true));
-    assert_eq!(get(&format!("{upgrade}Content-Length: 1\r\n")), Err(HeadError::UpgradeWithBody));
-    assert_eq!(get(&format!("{upgrade}Transfer-Encoding: chunked\r\n")), Err(HeadError::UpgradeWithBody));
+    assert_eq!(get(upgrade).map(|head| head.is_websocket), Ok(true));
+    assert_eq!(get("Upgrade: websocket\r\n").map(|head| head.is_websocket), Ok(false));
+    assert_eq!(get("Connection: upgrade\r\nUpgrade: h2c\r\n").map(|head| head.is_websocket), Ok(false));
+    assert_eq!(get(&format!("{upgrade}Content-Length: 0\r\n")).map(|head| head.is_websocket), Ok(true));
+    assert_eq!(get(&format!("{upgrade}Content-Length: 1\r\n")).err(), Some(HeadError::UpgradeWithBody));
+    assert_eq!(get(&format!("{upgrade}Transfer-Encoding: chunked\r\n")).err(), Some(HeadError::UpgradeWithBody));
     let post = format!("POST / HTTP/1.1\r\nHost: x\r\n{upgrade}\r\n");
-    assert_eq!(parsed(&post), Err(HeadError::UpgradeWithBody));
+    assert_eq!(parsed(&post).err(), Some(HeadError::UpgradeWithBody));
 }
 
 #[test]
@@ -95,5 +73,5 @@ fn drops_empty_lines_before_a_request() {
     assert_eq!(leading_empty_lines(b"\r\n\r\nGET /"), 4);
     assert_eq!(leading_empty_lines(b"\r\n\r"), 2);
     assert_eq!(leading_empty_lines(b"GET /"), 0);
-    assert_eq!(parsed("\r\nGET / HTTP/1.1\r\nHost: a\r\n\r\n"), Err(HeadError::Syntax), "leading empty line");
+    assert_eq!(parsed("\r\nGET / HTTP/1.1\r\nHost: a\r\n\r\n").err(), Some(HeadError::Syntax), "leading empty line");
 }

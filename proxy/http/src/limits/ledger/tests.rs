@@ -9,7 +9,7 @@ const SHARD: Destination = Destination::Shard(ShardId(0));
 /// Returns the ledger of a proxy with the chart's memory limit.
 fn ledger() -> Ledger {
     let capacity = Capacity { connections: 50_000, files: 1_000_000, ports: 27_000, memory: 512 << 20 };
-    let mut ledger = Ledger::default();
+    let mut ledger = Ledger::part_of(1);
     ledger.set_capacity(capacity);
     ledger
 }

@@ -1,20 +1,16 @@
 //! Serves one request of an HTTP/2 connection.
 
-use std::{net::SocketAddr, sync::Arc, time::Duration};
+use std::{net::SocketAddr, sync::Arc};
+
+use http::request::Parts;
 
 use crate::{
-    access_log::Served,
-    forward::{Direct, General},
-    http1::{
-        forwarded::Origin,
-        head::{Head, Simple},
-        refusal::Refusal,
-    },
-    http2::{ReadLimit, RequestBody, Responder},
-    info::RequestInfo,
-    limits::Reservation,
+    exchange::StreamClient,
+    forwarded::Origin,
+    http1::refusal::Refusal,
+    http2::{Responder, request},
     routes::Arrival,
-    serve::{ConnectionHandler, dispatch::NotForwarded, requester::Requester},
+    serve::{ConnectionHandler, dispatch::NotForwarded},
     settings::Settings,
 };
 
@@ -31,113 +27,60 @@ pub(super) struct Endpoints {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Outcome {
     Responded,
+    Malformed,
     /// The client reset the stream before the response started.
     Cancelled,
 }
 
-/// A stream whose request head has been translated to HTTP/1.1 and validated.
+/// A stream that has been accepted.
 pub(super) struct Stream<'a> {
     pub(super) handler: &'a ConnectionHandler,
+    pub(super) endpoints: &'a Endpoints,
     pub(super) settings: Arc<Settings>,
     pub(super) origin: Origin,
-    pub(super) read_limit: ReadLimit,
+    pub(super) parts: Parts,
+    pub(super) has_body: bool,
     pub(super) client: StreamClient<'a>,
 }
 
-/// The client's addresses and both halves of its stream.
-pub(super) struct StreamClient<'a> {
-    pub(super) endpoints: &'a Endpoints,
-    pub(super) body: RequestBody,
-    pub(super) responder: Responder,
-    pub(super) reservation: Reservation,
-}
-
 impl Stream<'_> {
-    /// Serves the request. `bytes` is the translated head that `head` was parsed from.
-    pub(super) async fn serve(mut self, head: Head, bytes: Vec<u8>) -> Outcome {
-        let request = &RequestInfo::from_head(&head, &bytes);
-        let handler = self.handler;
-        let client = &mut self.client;
-        let front = &self.settings.front;
-        let &Endpoints { listener, peer, .. } = client.endpoints;
-        let arrival = Arrival { listener, peer, origin: &self.origin };
+    pub(super) async fn serve(&mut self) -> Outcome {
+        let (handler, &Endpoints { listener, peer, .. }) = (self.handler, self.endpoints);
+        let (client, settings) = (&mut self.client, &*self.settings);
 
-        match handler.dispatch(client, &head, request, arrival, &self.settings).await {
-            Ok(ctx) => {
-                let shared = &*handler.shared;
-                let shutting_down = &handler.shutting_down;
-                let bytes = &bytes[..];
+        let method = self.parts.method.clone();
+        let refuse = |responder: &mut Responder, refusal: Refusal, wants_page| {
+            handler.record_refusal(peer, refusal);
+            responder.refuse(refusal, wants_page, method.as_str().as_bytes(), &settings.front);
+        };
 
-                if let Some(simple) = ctx.simple {
-                    let served = Served::default();
-                    let read_limit = self.read_limit;
-                    let mut direct = Direct {
-                        shared,
-                        shutting_down,
-                        request,
-                        bytes,
-                        simple,
-                        ctx,
-                        served,
-                        is_logged: false,
-                        read_limit,
-                    };
-                    direct.serve_http2(&mut client.responder, &mut client.body).await;
-                } else {
-                    let general = General { shared, proxy: &handler.proxy, shutting_down, front, request, bytes };
-                    Box::pin(general.serve_http2(&mut client.responder, &mut client.body, ctx)).await;
+        let request = match request::parse(&mut self.parts, self.has_body) {
+            Ok(request) => request,
+            Err(error) => {
+                refuse(&mut client.responder, error.into(), false);
+                return Outcome::Malformed;
+            }
+        };
+
+        match handler.dispatch(client, &request, Arrival { listener, peer, origin: &self.origin }, settings).await {
+            Ok(ref mut exchange) => {
+                if let Err(Some(response)) = exchange.run(client).await {
+                    client.responder.send_local(&response, request.method, exchange.response_headers());
                 }
             }
             Err(NotForwarded::Reply(reply)) => {
-                client.responder.send_local(&reply.response, request.method, self.settings.reply_headers(&reply));
+                client.responder.send_local(&reply.response, request.method, settings.reply_headers(&reply));
             }
-            Err(NotForwarded::Refused(refusal)) => {
-                handler.record_refusal(peer, refusal);
-                client.responder.send_local(
-                    &refusal.response(front.error_page.as_ref(), request.wants_page()),
-                    request.method,
-                    &front.response_headers,
-                );
-            }
+            Err(NotForwarded::Refused(refusal)) => refuse(&mut client.responder, refusal, request.wants_page()),
             Err(NotForwarded::ClientGone) => {}
         }
 
         if !client.responder.has_started() {
             return Outcome::Cancelled;
         }
-        if !client.body.is_received() {
-            client.body.discard().await;
+        if self.has_body && !client.body.is_end_stream() {
+            Box::pin(client.discard_body()).await;
         }
         Outcome::Responded
-    }
-}
-
-impl Requester for StreamClient<'_> {
-    const FORWARDS_EXPECT: bool = false;
-
-    fn simple(&self, _head: &Head, method: &[u8]) -> Option<Simple> {
-        self.body.is_received().then(|| Simple::of_http2(method))
-    }
-
-    fn reservation(&mut self) -> &mut Reservation {
-        &mut self.reservation
-    }
-
-    async fn send_continue(&mut self, _limit: Duration) {
-        if !self.body.is_received() {
-            self.responder.send_continue();
-        }
-    }
-
-    async fn buffer(&mut self) -> Result<&[u8], Option<Refusal>> {
-        self.body.buffer().await
-    }
-
-    async fn gone(&mut self) {
-        self.responder.closed().await;
-    }
-
-    fn proxy_addresses(&self) -> Option<(SocketAddr, SocketAddr)> {
-        self.endpoints.proxy_addresses
     }
 }

@@ -9,7 +9,7 @@ use super::{Body, Client, PATHS, Path, ROOM};
 use crate::{
     media::namespace::{isolated, shell},
     page::browser::Browser,
-    support::{RawShard, proxy::TEST_TIMEOUT, shards::SWITCHING_PROTOCOLS, until},
+    support::{RawShard, proxy::TEST_TIMEOUT, shards::SWITCHING_PROTOCOLS, until, wire::Wire},
     upgrade::upgrades::{UPGRADE_SOCKET, Upgrades},
 };
 
@@ -138,9 +138,10 @@ async fn response_that_outlasts_the_drain_window_is_logged_as_incomplete() {
             if path.is_http2() {
                 return assert!(client.send_http2("GET", ROOM, Body::None).await.is_err());
             }
-            let mut wire = client.send_http1("GET", ROOM, Body::None).await;
+            let mut wire = Wire::connect(client.secure.plain).await;
+            wire.send(format!("GET {ROOM} HTTP/1.0\r\n\r\n")).await;
             let end = tokio::io::copy(&mut wire.tcp, &mut tokio::io::sink()).await;
-            assert!(path.is_pingora() || end.is_err(), "a body without framing ends with a reset");
+            assert!(end.is_err(), "a body without framing ends with a reset");
         };
         let stop = async {
             until("the request has arrived", async || shard.open() == 1).await;

@@ -57,6 +57,27 @@ async fn upload_of_1_gib_passes_in_constant_memory() {
     }
 }
 
+/// The server sends as much as it receives, and the amount exceeds all buffers on the way.
+#[tokio::test]
+#[ignore = "needs curl: make test-all"]
+async fn response_flows_during_its_upload() {
+    let server = RawShard::start(|mut wire, head| async move {
+        wire.send(format!(
+            "HTTP/1.1 200 OK\r\nConnection: close\r\nContent-Length: {}\r\n\r\n",
+            fields(&head, "content-length")[0]
+        ))
+        .await;
+        let (mut tcp, early) = wire.into_parts();
+        let (reader, mut writer) = tcp.split();
+        let _ = tokio::io::copy(&mut early.as_slice().chain(reader), &mut writer).await;
+    })
+    .await;
+    let client = start(&server).await;
+    for protocol in PROTOCOLS {
+        assert_eq!(upload(&client, protocol, "/dav/a", 50_000_000).await, "200 50000000", "{protocol}");
+    }
+}
+
 #[tokio::test]
 #[ignore = "needs curl: make test-all"]
 async fn client_sees_a_413_that_precedes_the_end_of_its_upload() {

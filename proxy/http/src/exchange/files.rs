@@ -1,0 +1,152 @@
+//! Serves a file of the web application from the [`FileCache`](crate::file_cache::FileCache), and fetches the copies.
+
+use std::net::SocketAddr;
+
+use bytes::Bytes;
+use proxy_base::stream::SCRATCH_SIZE;
+use router_core::shard::ShardId;
+
+use super::{Admitted, Client, Exchange, Failure};
+use crate::{
+    fields::{FieldSink, decimal},
+    file_cache::{self, ANONYMOUS_FIELDS, Identity, Key},
+    http1::response_body::ResponseBody,
+    limits::Cost,
+    rules::{request::Outline, response::ResponseHead},
+};
+
+impl Exchange<'_> {
+    /// Responds with a copy of the requested file. Returns `false` if the request must be forwarded instead.
+    pub(super) async fn send_copy(&mut self, client: &mut impl Client) -> Result<bool, Failure> {
+        let Some((mut head, mut copy)) = self.find_copy(client).await? else { return Ok(false) };
+        match head.value("content-length") {
+            Some(length) if decimal(length) != Some(copy.len() as u64) => return Ok(false),
+            Some(_) => {}
+            None => head.fields.add(b"Content-Length", copy.len().to_string().as_bytes()),
+        }
+        head.body = ResponseBody::Length(copy.len() as u64);
+
+        self.response_time = Some(self.admitted.started.elapsed());
+        self.permit = None;
+        self.reservation.set(Cost::COPY_TRANSFER);
+
+        let mut delimiter = None;
+        loop {
+            let part = copy.split_to(copy.len().min(SCRATCH_SIZE));
+            let result = self.send(client, &head, &mut delimiter, part, copy.is_empty()).await;
+            self.abort_if_incomplete(client, result)?;
+            if copy.is_empty() {
+                return Ok(true);
+            }
+        }
+    }
+
+    /// Asks the shard for the head of the response, and returns it with the copy of its body.
+    async fn find_copy(&mut self, client: &mut impl Client) -> Result<Option<(ResponseHead, Bytes)>, Failure> {
+        let Admitted { shared, request, .. } = self.admitted;
+        let request_key = Key::of_request(self.routed.shard, request);
+        if shared.files.is_bypassed(request_key) {
+            return Ok(None);
+        }
+
+        let outline = Outline { method: b"HEAD", target: request.target, only: None };
+        let (server, head) = match self.request(client, Some(outline)).await {
+            Err(Failure::Response(_)) => return Ok(None),
+            result => result?,
+        };
+        self.release(server, &head);
+
+        let copy = match Identity::of(request, &head) {
+            Some(identity) => self.copy_of(client, Key::of_file(self.routed.shard, request, &head), identity).await?,
+            None => None,
+        };
+        // Any other status may apply to this client only.
+        if copy.is_none() && matches!(head.status, 200 | 404 | 405) {
+            shared.files.bypass(request_key);
+        }
+        Ok(copy.map(|copy| (head, copy)))
+    }
+
+    /// Returns the copy of a file. The first request fetches it, and the others wait. If that request's client leaves,
+    /// the next takes over.
+    async fn copy_of(
+        &mut self,
+        client: &mut impl Client,
+        file: Key,
+        identity: Identity,
+    ) -> Result<Option<Bytes>, Failure> {
+        let entry = self.admitted.shared.files.entry(file);
+        if entry.copy.get().is_none() {
+            let _fetching = tokio::select! {
+                guard = entry.fetching.lock() => guard,
+                () = client.gone() => return Err(Failure::ClientGone),
+            };
+
+            if entry.copy.get().is_none() {
+                match Box::pin(self.fetch_file(client, file, identity)).await {
+                    Err(Failure::ClientGone) => return Err(Failure::ClientGone),
+                    result => _ = entry.copy.set(result.ok().flatten()),
+                }
+            }
+        }
+        Ok(entry.copy.get().cloned().flatten())
+    }
+
+    async fn fetch_file(
+        &mut self,
+        client: &mut impl Client,
+        file: Key,
+        identity: Identity,
+    ) -> Result<Option<Bytes>, Failure> {
+        let request = self.admitted.request;
+
+        // During a rollout, the addresses of one shard can have different releases.
+        let mut page_server = None;
+        if identity == Identity::Version {
+            let Some((target, reference)) = file_cache::page_of(request) else { return Ok(None) };
+            let page = self.fetch(client, &target, &["host", "user-agent"], |_, _, head| head.status == 200).await?;
+            let Some((address, _)) = page.filter(|(_, page)| file_cache::refers_to(page, reference)) else {
+                return Ok(None);
+            };
+            page_server = Some(address);
+        }
+
+        let is_expected = |shard, address, head: &ResponseHead| {
+            Identity::of(request, head) == Some(identity)
+                && Key::of_file(shard, request, head) == file
+                && page_server.is_none_or(|page_server| page_server == address)
+        };
+        Ok(self.fetch(client, request.target, &ANONYMOUS_FIELDS, is_expected).await?.map(|(_, copy)| copy))
+    }
+
+    /// Reads a whole response, with only these `fields` of the client's request. Returns `None` if its head is not
+    /// expected, or if its body does not fit into the cache or could be incomplete.
+    async fn fetch(
+        &mut self,
+        client: &mut impl Client,
+        target: &[u8],
+        fields: &[&str],
+        is_expected: impl FnOnce(ShardId, SocketAddr, &ResponseHead) -> bool,
+    ) -> Result<Option<(SocketAddr, Bytes)>, Failure> {
+        let shared = self.admitted.shared;
+        let Some(mut copy) = shared.files.start_copy(&shared.budgets) else { return Ok(None) };
+
+        let outline = Outline { method: b"GET", target, only: Some(fields) };
+        let (mut server, head) = self.request(client, Some(outline)).await?;
+        let address = server.address;
+        if head.body == ResponseBody::UntilClose || !is_expected(self.routed.shard, address, &head) {
+            return Ok(None);
+        }
+
+        loop {
+            let (part, is_last) = self.read_part(client, &mut server).await?;
+            if copy.append(&part).is_none() {
+                return Ok(None);
+            }
+            if is_last {
+                self.release(server, &head);
+                return Ok(Some((address, copy.finish())));
+            }
+        }
+    }
+}
