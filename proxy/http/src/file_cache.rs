@@ -7,24 +7,25 @@ mod policy;
 
 use std::{
     sync::{
-        Arc, OnceLock,
-        atomic::{AtomicUsize, Ordering::Relaxed},
+        Arc, OnceLock, Weak,
+        atomic::{AtomicU64, Ordering::Relaxed},
     },
     time::Duration,
 };
 
 use bytes::Bytes;
+use dashmap::DashMap;
 use moka::sync::Cache;
 use proxy_base::metrics::Budget;
 
-pub(crate) use self::policy::{
-    ANONYMOUS_FIELDS, Identity, Key, MAX_FILE_BYTES, is_application_file, page_of, refers_to,
-};
-use crate::limits::{Budgets, Cost, Reservation};
+pub(crate) use self::policy::{ANONYMOUS_FIELDS, Identity, Key, is_application_file, page_of, refers_to};
+use crate::limits::Budgets;
 
 const LIFETIME: Duration = Duration::from_secs(60);
 /// Far more than the files of all shards that visitors load within [`LIFETIME`].
-const MAX_ENTRIES: u64 = 4096;
+const MAX_ENTRIES: u64 = 16 * 1024;
+/// Twice the size of the application's largest script.
+const MAX_FILE_BYTES: u64 = 16 << 20;
 /// The copies may take the memory budget divided by this number.
 const BUDGET_DIVISOR: u64 = 4;
 
@@ -39,19 +40,16 @@ pub(crate) struct Entry {
 #[derive(Debug)]
 pub struct FileCache {
     entries: Cache<Key, Arc<Entry>>,
-    /// Requests for which there will be no copy, so that they need no `HEAD`.
-    bypassed: Cache<Key, ()>,
-    /// The size of all copies, including those that are incomplete or that only a slow client still holds.
-    held: Arc<AtomicUsize>,
+    /// Equal files share one copy. Most shards and tenants have the same, and a client can ask for one under any number
+    /// of URLs.
+    by_content: DashMap<blake3::Hash, Weak<FileCopy>>,
+    size: Arc<AtomicU64>,
 }
 
 impl Default for FileCache {
     fn default() -> Self {
-        Self {
-            entries: Cache::builder().max_capacity(MAX_ENTRIES).time_to_live(LIFETIME).build(),
-            bypassed: Cache::builder().max_capacity(MAX_ENTRIES).time_to_live(LIFETIME).build(),
-            held: Arc::default(),
-        }
+        let entries = Cache::builder().max_capacity(MAX_ENTRIES).time_to_live(LIFETIME).build();
+        Self { entries, by_content: DashMap::new(), size: Arc::default() }
     }
 }
 
@@ -60,26 +58,34 @@ impl FileCache {
         self.entries.get_with(file, Arc::default)
     }
 
-    pub(crate) fn is_bypassed(&self, request: Key) -> bool {
-        self.bypassed.contains_key(&request)
+    /// Lets the next request fetch the file again.
+    pub(crate) fn forget(&self, file: Key) {
+        self.entries.invalidate(&file);
     }
 
-    pub(crate) fn bypass(&self, request: Key) {
-        self.bypassed.insert(request, ());
+    /// Returns the size of all copies, including those that are incomplete or that only a slow client still holds.
+    pub fn size(&self) -> u64 {
+        self.size.load(Relaxed)
     }
 
     /// Starts a copy, unless memory is scarce.
-    pub(crate) fn start_copy(&self, budgets: &Arc<Budgets>) -> Option<FileCopy> {
-        if budgets.is_under_pressure(&[Budget::Memory]) {
-            return None;
-        }
+    pub(crate) fn start_copy(&self, budgets: &Budgets) -> Option<FileCopy> {
+        let max_total = budgets.limit(Budget::Memory) / BUDGET_DIVISOR;
+        let has_room = self.size() < max_total && !budgets.is_under_pressure(&[Budget::Memory]);
+        has_room.then(|| FileCopy { bytes: Vec::new(), total: Arc::clone(&self.size), max_total })
+    }
 
-        Some(FileCopy {
-            bytes: Vec::new(),
-            reservation: budgets.try_reserve(None, Cost::default()).ok()?,
-            held: Arc::clone(&self.held),
-            max_held: usize::try_from(budgets.limit(Budget::Memory) / BUDGET_DIVISOR).unwrap_or(usize::MAX),
-        })
+    /// Returns the content of a complete copy.
+    pub(crate) fn keep(&self, mut copy: FileCopy) -> Bytes {
+        let hash = blake3::hash(&copy.bytes);
+        let mut known = self.by_content.entry(hash).or_default();
+
+        let copy = known.upgrade().unwrap_or_else(|| {
+            copy.bytes.shrink_to_fit();
+            Arc::new(copy)
+        });
+        *known = Arc::downgrade(&copy);
+        Bytes::from_owner(SharedCopy(copy))
     }
 
     /// Frees the copies that have expired, or all of them if clients need the memory. Must be called periodically.
@@ -88,42 +94,41 @@ impl FileCache {
             self.entries.invalidate_all();
         }
         self.entries.run_pending_tasks();
-        self.bypassed.run_pending_tasks();
+        self.by_content.retain(|_, copy| copy.strong_count() > 0);
     }
 }
 
-/// The body of a file, which counts against the memory budget for as long as it exists.
+/// The body of a file, which counts towards the cache's size for as long as it exists.
+#[derive(Debug)]
 pub(crate) struct FileCopy {
     bytes: Vec<u8>,
-    reservation: Reservation,
-    held: Arc<AtomicUsize>,
-    max_held: usize,
+    total: Arc<AtomicU64>,
+    max_total: u64,
 }
 
 impl FileCopy {
-    /// Appends a part of the body. Returns `None` if the file does not fit.
-    pub(crate) fn append(&mut self, part: &[u8]) -> Option<()> {
+    /// Appends a part of the body. Returns whether the file still fits.
+    pub(crate) fn append(&mut self, part: &[u8]) -> bool {
         self.bytes.extend_from_slice(part);
-        let held = self.held.fetch_add(part.len(), Relaxed) + part.len();
-
-        self.reservation.set(Cost::memory(u32::try_from(self.bytes.len()).ok()?));
-        (held <= self.max_held && self.bytes.len() as u64 <= MAX_FILE_BYTES).then_some(())
+        let total = self.total.fetch_add(part.len() as u64, Relaxed) + part.len() as u64;
+        total <= self.max_total && self.bytes.len() as u64 <= MAX_FILE_BYTES
     }
 
-    pub(crate) fn finish(mut self) -> Bytes {
-        self.bytes.shrink_to_fit();
-        Bytes::from_owner(self)
-    }
-}
-
-impl AsRef<[u8]> for FileCopy {
-    fn as_ref(&self) -> &[u8] {
+    pub(crate) fn bytes(&self) -> &[u8] {
         &self.bytes
     }
 }
 
 impl Drop for FileCopy {
     fn drop(&mut self) {
-        self.held.fetch_sub(self.bytes.len(), Relaxed);
+        self.total.fetch_sub(self.bytes.len() as u64, Relaxed);
+    }
+}
+
+struct SharedCopy(Arc<FileCopy>);
+
+impl AsRef<[u8]> for SharedCopy {
+    fn as_ref(&self) -> &[u8] {
+        self.0.bytes()
     }
 }

@@ -55,8 +55,8 @@ pub struct RequestInfo<'a> {
     pub url: Request<'a>,
     /// `Host` or `:authority`, with any port.
     pub host: &'a [u8],
-    /// Whether servers could disagree about the request's host or path: the target has a fragment, or is a URL with
-    /// another authority than `Host`.
+    /// Whether servers could disagree about the request's host or path: the target has a fragment, or is a URL
+    /// that is malformed or has no `Host`.
     pub(crate) is_ambiguous: bool,
     /// Whether the request has already passed through this process, which indicates a forwarding loop.
     pub(crate) is_loop: bool,

@@ -55,7 +55,7 @@ pub(super) async fn run(shared: Arc<ProxyState>, started: Instant) {
                 let local_errors = &shared.metrics.budgets.local_errors;
                 local_errors.inc_by(local_error::count() - local_errors.get());
             }
-            _ = measurement.tick() => shared.budgets.set_measured_memory(meter.read(&shared.tunnels.old_processes)),
+            _ = measurement.tick() => shared.budgets.set_measured_memory(meter.read(&shared.tunnels.old_processes, shared.files.size())),
             _ = expiry.tick() => {
                 let now = shared.routing.clock.now();
                 let due = scan_slot(now);

@@ -75,7 +75,7 @@ impl Meter {
     }
 
     /// Measures this process together with the old processes of in-place upgrades.
-    pub(super) fn read(&self, old: &OlderTunnels) -> MemoryUse {
+    pub(super) fn read(&self, old: &OlderTunnels, copies: u64) -> MemoryUse {
         let of_old = |pid: i32| read_once(Path::new(&format!("/proc/{pid}")), ("status", &["RssAnon:"]));
         let own = self.status.as_ref().and_then(Field::read);
         let kibibytes: u64 = old.process_ids().into_iter().filter_map(of_old).chain(own).sum();
@@ -84,6 +84,7 @@ impl Meter {
             bytes: kibibytes * 1024 + self.sockets.as_ref().and_then(Field::read).unwrap_or(0),
             cgroup: self.cgroup_use().map_or(0.0, |(used, limit)| used as f64 / limit as f64),
             old_tunnels: old.count().1 as u64,
+            copies,
         }
     }
 

@@ -78,7 +78,7 @@ impl Exchange<'_> {
         let mut server = Server::start(connection, &head, uses_pingora)?;
         server.write_body(self.body.buffered(), self.body.is_received())?;
 
-        if !self.may_repeat() {
+        if !(self.may_repeat() && self.body.is_received()) {
             self.body.take();
         }
         Ok(server)

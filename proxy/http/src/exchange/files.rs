@@ -1,16 +1,17 @@
 //! Serves a file of the web application from the [`FileCache`](crate::file_cache::FileCache), and fetches the copies.
 
-use std::net::SocketAddr;
+use std::{future::pending, net::SocketAddr};
 
 use bytes::Bytes;
 use proxy_base::stream::SCRATCH_SIZE;
 use router_core::shard::ShardId;
+use tokio::time::sleep;
 
-use super::{Admitted, Client, Exchange, Failure};
+use super::{Client, Exchange, Failure, wait::QUIET_TIMEOUT};
 use crate::{
     fields::{FieldSink, decimal},
-    file_cache::{self, ANONYMOUS_FIELDS, Identity, Key},
-    http1::response_body::ResponseBody,
+    file_cache::{self, ANONYMOUS_FIELDS, FileCopy, Identity, Key},
+    http1::{refusal::Refusal, response_body::ResponseBody},
     limits::Cost,
     rules::{request::Outline, response::ResponseHead},
 };
@@ -43,12 +44,7 @@ impl Exchange<'_> {
 
     /// Asks the shard for the head of the response, and returns it with the copy of its body.
     async fn find_copy(&mut self, client: &mut impl Client) -> Result<Option<(ResponseHead, Bytes)>, Failure> {
-        let Admitted { shared, request, .. } = self.admitted;
-        let request_key = Key::of_request(self.routed.shard, request);
-        if shared.files.is_bypassed(request_key) {
-            return Ok(None);
-        }
-
+        let request = self.admitted.request;
         let outline = Outline { method: b"HEAD", target: request.target, only: None };
         let (server, head) = match self.request(client, Some(outline)).await {
             Err(Failure::Response(_)) => return Ok(None),
@@ -56,40 +52,49 @@ impl Exchange<'_> {
         };
         self.release(server, &head);
 
-        let copy = match Identity::of(request, &head) {
-            Some(identity) => self.copy_of(client, Key::of_file(self.routed.shard, request, &head), identity).await?,
-            None => None,
-        };
-        // Any other status may apply to this client only.
-        if copy.is_none() && matches!(head.status, 200 | 404 | 405) {
-            shared.files.bypass(request_key);
-        }
+        let Some(identity) = Identity::of(request, &head) else { return Ok(None) };
+        let copy = self.copy_of(client, Key::new(self.routed.shard, request, &head), identity).await?;
         Ok(copy.map(|copy| (head, copy)))
     }
 
     /// Returns the copy of a file. The first request fetches it, and the others wait. If that request's client leaves,
-    /// the next takes over.
+    /// the next takes over. If the shard fails, those that have waited are forwarded, and a later request tries again.
     async fn copy_of(
         &mut self,
         client: &mut impl Client,
         file: Key,
         identity: Identity,
     ) -> Result<Option<Bytes>, Failure> {
-        let entry = self.admitted.shared.files.entry(file);
-        if entry.copy.get().is_none() {
-            let _fetching = tokio::select! {
-                guard = entry.fetching.lock() => guard,
-                () = client.gone() => return Err(Failure::ClientGone),
-            };
+        let files = &self.admitted.shared.files;
+        let entry = files.entry(file);
+        if let Some(copy) = entry.copy.get() {
+            return Ok(copy.clone());
+        }
 
-            if entry.copy.get().is_none() {
-                match Box::pin(self.fetch_file(client, file, identity)).await {
-                    Err(Failure::ClientGone) => return Err(Failure::ClientGone),
-                    result => _ = entry.copy.set(result.ok().flatten()),
-                }
+        let release_buffers = async {
+            sleep(QUIET_TIMEOUT).await;
+            self.reservation.release_buffers();
+            pending().await
+        };
+        let _fetching = tokio::select! {
+            biased;
+            guard = entry.fetching.lock() => guard,
+            () = client.gone() => return Err(Failure::ClientGone),
+            guard = release_buffers => guard,
+        };
+        if let Some(copy) = entry.copy.get() {
+            return Ok(copy.clone());
+        }
+
+        match Box::pin(self.fetch_file(client, file, identity)).await {
+            Ok(copy) => Ok(entry.copy.get_or_init(|| copy.map(|copy| files.keep(copy))).clone()),
+            Err(Failure::ClientGone) => Err(Failure::ClientGone),
+            Err(failure) => {
+                entry.copy.get_or_init(|| None);
+                files.forget(file);
+                if failure.refusal() == Some(Refusal::ShardBroken) { Ok(None) } else { Err(failure) }
             }
         }
-        Ok(entry.copy.get().cloned().flatten())
     }
 
     async fn fetch_file(
@@ -97,7 +102,7 @@ impl Exchange<'_> {
         client: &mut impl Client,
         file: Key,
         identity: Identity,
-    ) -> Result<Option<Bytes>, Failure> {
+    ) -> Result<Option<FileCopy>, Failure> {
         let request = self.admitted.request;
 
         // During a rollout, the addresses of one shard can have different releases.
@@ -105,7 +110,7 @@ impl Exchange<'_> {
         if identity == Identity::Version {
             let Some((target, reference)) = file_cache::page_of(request) else { return Ok(None) };
             let page = self.fetch(client, &target, &["host", "user-agent"], |_, _, head| head.status == 200).await?;
-            let Some((address, _)) = page.filter(|(_, page)| file_cache::refers_to(page, reference)) else {
+            let Some((address, _)) = page.filter(|(_, page)| file_cache::refers_to(page.bytes(), reference)) else {
                 return Ok(None);
             };
             page_server = Some(address);
@@ -113,7 +118,7 @@ impl Exchange<'_> {
 
         let is_expected = |shard, address, head: &ResponseHead| {
             Identity::of(request, head) == Some(identity)
-                && Key::of_file(shard, request, head) == file
+                && Key::new(shard, request, head) == file
                 && page_server.is_none_or(|page_server| page_server == address)
         };
         Ok(self.fetch(client, request.target, &ANONYMOUS_FIELDS, is_expected).await?.map(|(_, copy)| copy))
@@ -127,12 +132,16 @@ impl Exchange<'_> {
         target: &[u8],
         fields: &[&str],
         is_expected: impl FnOnce(ShardId, SocketAddr, &ResponseHead) -> bool,
-    ) -> Result<Option<(SocketAddr, Bytes)>, Failure> {
+    ) -> Result<Option<(SocketAddr, FileCopy)>, Failure> {
         let shared = self.admitted.shared;
         let Some(mut copy) = shared.files.start_copy(&shared.budgets) else { return Ok(None) };
 
         let outline = Outline { method: b"GET", target, only: Some(fields) };
         let (mut server, head) = self.request(client, Some(outline)).await?;
+        if head.status == 429 || head.status >= 500 {
+            return Err(Refusal::ShardBroken.into());
+        }
+
         let address = server.address;
         if head.body == ResponseBody::UntilClose || !is_expected(self.routed.shard, address, &head) {
             return Ok(None);
@@ -140,12 +149,12 @@ impl Exchange<'_> {
 
         loop {
             let (part, is_last) = self.read_part(client, &mut server).await?;
-            if copy.append(&part).is_none() {
+            if !copy.append(&part) {
                 return Ok(None);
             }
             if is_last {
                 self.release(server, &head);
-                return Ok(Some((address, copy.finish())));
+                return Ok(Some((address, copy)));
             }
         }
     }

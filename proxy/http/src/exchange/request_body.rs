@@ -66,9 +66,9 @@ impl RequestBody {
         &self.buffer
     }
 
-    /// Returns whether the whole body is in the buffer, so that it can be sent again.
+    /// Returns whether nothing has been taken from the buffer, so that the body can be sent again.
     pub(super) fn is_replayable(&self) -> bool {
-        self.is_received && self.buffer.len() as u64 == self.length
+        self.buffer.len() as u64 == self.length
     }
 
     pub(super) fn take(&mut self) -> BytesMut {

@@ -14,7 +14,7 @@ use crate::{http1::refusal::Refusal, limits::TRANSFER_BYTES, rules::response::Re
 
 /// Time without data from the server after which a request returns its share of the buffers budget. Long polls, event
 /// streams and a hung server would otherwise use up the budget that all other requests need.
-const QUIET_TIMEOUT: Duration = Duration::from_secs(1);
+pub(super) const QUIET_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Maximum amount of data that is forwarded without a reservation in the buffers budget. The memory that is reserved for
 /// every request covers it.
@@ -59,6 +59,9 @@ impl Exchange<'_> {
         since: Instant,
         limit: Option<Duration>,
     ) -> Poll<Failure> {
+        // The buffers of a blocked upload are full.
+        let may_release = self.reservation.has_buffers() && server.with_socket(|socket| socket.has_sent_all());
+
         // The timer stays with the connection, because moving it is much cheaper than registering a new one.
         let mut poll_until = |deadline| {
             if server.timer.deadline() != deadline {
@@ -67,7 +70,7 @@ impl Exchange<'_> {
             server.timer.as_mut().poll(cx)
         };
 
-        if self.reservation.has_buffers() && limit.is_none_or(|limit| limit > QUIET_TIMEOUT) {
+        if may_release && limit.is_none_or(|limit| limit > QUIET_TIMEOUT) {
             ready!(poll_until(since + QUIET_TIMEOUT));
             self.reservation.release_buffers();
         }
@@ -90,7 +93,7 @@ impl Exchange<'_> {
 
             self.check_body_length()?;
             let part = self.body.take();
-            self.hold_buffers(server, if part.len() as u64 > MAX_SMALL_MESSAGE { u64::MAX } else { 0 })?;
+            self.hold_buffers(server, u64::MAX)?;
             self.reservation.record_progress();
             server.write_body(&part, self.body.is_received())?;
         }

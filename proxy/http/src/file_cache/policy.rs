@@ -3,22 +3,19 @@
 use memchr::memmem;
 use router_core::shard::ShardId;
 
+use super::{LIFETIME, MAX_FILE_BYTES};
 use crate::{
     fields::{decimal, is, tokens},
     info::{Framing, RequestInfo},
     rules::response::ResponseHead,
 };
 
-/// Twice the size of the application's largest script.
-pub(crate) const MAX_FILE_BYTES: u64 = 16 << 20;
-/// An uncompressed file below this size costs a shard no more than the `HEAD` for it.
-const MIN_UNCOMPRESSED_BYTES: u64 = 32 * 1024;
-
 /// The directories of Jitsi's static files. The page and `config.js`, which can differ between visitors, are elsewhere.
 const DIRECTORIES: [&str; 7] = ["libs", "css", "lang", "sounds", "images", "fonts", "static"];
 
-/// The only fields of a client with which a copy is fetched, so that it cannot be personal.
-pub(crate) const ANONYMOUS_FIELDS: [&str; 4] = ["host", "user-agent", "accept", "accept-encoding"];
+/// The only fields of a client with which a copy is fetched, so that it cannot be personal. `Via` keeps nginx from
+/// compressing.
+pub(crate) const ANONYMOUS_FIELDS: [&str; 5] = ["host", "user-agent", "accept", "accept-encoding", "via"];
 
 /// Returns whether a request asks for the whole of a file of the application, without credentials and without asking
 /// for a fresh response.
@@ -68,7 +65,7 @@ pub(crate) enum Identity {
 }
 
 impl Identity {
-    /// Returns `None` unless any shared cache may store this response (RFC 9111 §3), and a copy would save work.
+    /// Returns `None` unless any shared cache may store this response (RFC 9111 §3), and its content can be identified.
     pub(crate) fn of(request: &RequestInfo<'_>, head: &ResponseHead) -> Option<Self> {
         let mut max_age = None;
         for directive in head.values("cache-control").flat_map(tokens) {
@@ -83,17 +80,16 @@ impl Identity {
         }
 
         let length = head.value("content-length").and_then(decimal);
-        let is_costly = head.value("content-encoding").is_some() || length.is_none_or(|n| n >= MIN_UNCOMPRESSED_BYTES);
         let is_public = head.status == 200
             && head.value("set-cookie").is_none()
             && head.values("vary").flat_map(tokens).all(|name| is(name, "accept-encoding"));
 
-        if !is_public || !is_costly || length > Some(MAX_FILE_BYTES) {
+        if !is_public || length > Some(MAX_FILE_BYTES) {
             None
         } else if head.value("etag").or(head.value("last-modified")).is_some() {
             Some(Self::Validator)
         } else {
-            (request.url.query.is_some() && max_age >= Some(super::LIFETIME.as_secs())).then_some(Self::Version)
+            (request.url.query.is_some() && max_age >= Some(LIFETIME.as_secs())).then_some(Self::Version)
         }
     }
 }
@@ -109,29 +105,21 @@ pub(crate) fn refers_to(page: &[u8], reference: &[u8]) -> bool {
     memmem::find_iter(page, reference).any(|start| !page.get(start + reference.len()).is_some_and(is_in_version))
 }
 
-/// A hash that identifies a request or a file. It has a fixed size, and nobody can find a collision.
+/// A hash that identifies the content of a response. It has a fixed size, and nobody can find a collision.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-pub(crate) struct Key([u8; 32]);
+pub(crate) struct Key(blake3::Hash);
 
 impl Key {
-    pub(crate) fn of_request(shard: ShardId, request: &RequestInfo<'_>) -> Self {
-        Self::new(shard, request, [request.value("accept-encoding")])
-    }
-
-    /// Identifies the content of a response.
-    pub(crate) fn of_file(shard: ShardId, request: &RequestInfo<'_>, head: &ResponseHead) -> Self {
-        Self::new(shard, request, ["content-type", "content-encoding", "etag", "last-modified"].map(|n| head.value(n)))
-    }
-
-    fn new<const N: usize>(ShardId(shard): ShardId, request: &RequestInfo<'_>, values: [Option<&[u8]>; N]) -> Self {
+    pub(crate) fn new(ShardId(shard): ShardId, request: &RequestInfo<'_>, head: &ResponseHead) -> Self {
         let mut hasher = blake3::Hasher::new();
         hasher.update(&shard.to_le_bytes());
 
-        let site = [request.host, request.forwarded_host, request.target];
-        for part in site.into_iter().chain(values.map(Option::unwrap_or_default)) {
+        let representation = ["content-type", "content-encoding", "etag", "last-modified"];
+        let values = representation.map(|name| head.value(name).unwrap_or_default());
+        for part in [request.host, request.forwarded_host, request.target].into_iter().chain(values) {
             hasher.update(part).update(b"\n");
         }
-        Self(hasher.finalize().into())
+        Self(hasher.finalize())
     }
 }
 
@@ -161,12 +149,11 @@ mod tests {
     fn only_public_responses_that_can_be_identified_are_copied() {
         for (query, fields, expected) in [
             ("", "ETag: a\r\nVary: Accept-Encoding", Some(Identity::Validator)),
-            ("", "ETag: a\r\nContent-Length: 900\r\nContent-Encoding: gzip", Some(Identity::Validator)),
+            ("", "Last-Modified: a\r\nContent-Length: 900", Some(Identity::Validator)),
             ("?v=1", "Cache-Control: max-age=31536000", Some(Identity::Version)),
             ("", "Cache-Control: max-age=31536000", None),
             ("?v=1", "Cache-Control: max-age=31536000, s-maxage=0", None),
             ("?v=1", "Server: nginx", None),
-            ("", "ETag: a\r\nContent-Length: 900", None),
             ("", "ETag: a\r\nContent-Length: 17000000", None),
             ("", "ETag: a\r\nCache-Control: max-age=600\r\nCache-Control: Private", None),
             ("", "ETag: a\r\nCache-Control: private=\"x\"", None),

@@ -112,8 +112,12 @@ impl<'a> RequestInfo<'a> {
         (request.url.path, request.url.query) = (path.as_bytes(), query.map(str::as_bytes));
         (request.target, request.authority) = (target.as_bytes(), authority.map(str::as_bytes));
 
-        let is_url_of_host = |authority| is(request.host, authority) && has_plain_scheme(target);
-        request.is_ambiguous = has_fragment || !authority.is_none_or(is_url_of_host);
+        // A server prefers the target's authority to `Host`, which is what the proxy reads.
+        if authority.is_some_and(|own| own.contains('@') || !(request.host.is_empty() || is(request.host, own))) {
+            return Err(HeadError::AmbiguousTarget);
+        }
+        request.is_ambiguous =
+            has_fragment || (authority.is_some() && (request.host.is_empty() || !has_plain_scheme(target)));
         Ok(request)
     }
 

@@ -22,7 +22,7 @@ use tokio::time::{sleep, timeout};
 
 use super::{
     cost::{Cost, Destination},
-    ledger::{Capacity, Charge, Ledger, MemoryUse},
+    ledger::{Capacity, Charge, MemoryUse},
     ledgers::Ledgers,
     progress::Progress,
     share::PRESSURE,
@@ -74,20 +74,17 @@ impl Budgets {
 
     /// Changes the size of the budgets. Work in progress continues even if it no longer fits.
     pub fn set_capacity(&self, capacity: Capacity) {
-        self.ledgers.change_all(|_, ledger| ledger.set_capacity(capacity));
+        self.ledgers.change_all(|ledger| ledger.set_capacity(capacity));
         self.export();
     }
 
     pub fn set_measured_memory(&self, measured: MemoryUse) {
-        self.ledgers.change_all(|part, ledger| {
-            let old_tunnels = if part == 0 { measured.old_tunnels } else { 0 };
-            ledger.set_measured_memory(MemoryUse { old_tunnels, ..measured });
-        });
+        self.ledgers.change_all(|ledger| ledger.set_measured_memory(measured));
     }
 
     /// Returns whether any request other than signalling is in progress, or data waits for a receiver.
     pub fn has_transfers(&self) -> bool {
-        self.ledgers.read(None, Ledger::has_transfers)
+        self.ledgers.sum(None).has_transfers()
     }
 
     /// Updates the number of addresses of each shard, releases the ports whose `TIME_WAIT` has ended, and updates the
@@ -107,21 +104,19 @@ impl Budgets {
     }
 
     fn export(&self) {
-        self.ledgers.read(None, |ledger| {
-            for &budget in Budget::ALL {
-                self.metrics.budgets.set(budget, ledger.utilisation(budget), ledger.limit(budget));
-            }
-        });
+        let ledger = self.ledgers.sum(None);
+        for &budget in Budget::ALL {
+            self.metrics.budgets.set(budget, ledger.utilisation(budget), ledger.limit(budget));
+        }
     }
 
     pub(crate) fn limit(&self, budget: Budget) -> u64 {
-        self.ledgers.read(None, |ledger| ledger.limit(budget))
+        self.ledgers.sum(None).limit(budget)
     }
 
     /// Returns whether any of `budgets` is so full that each source is limited to its share of it.
     pub(crate) fn is_under_pressure(&self, budgets: &[Budget]) -> bool {
-        let is_full = |ledger: &Ledger| budgets.iter().any(|budget| ledger.utilisation(*budget) >= PRESSURE);
-        !self.ledgers.is_light() && self.ledgers.read(None, is_full)
+        !self.ledgers.is_light() && budgets.iter().any(|budget| self.ledgers.sum(None).utilisation(*budget) >= PRESSURE)
     }
 
     /// Returns the number of open connections of a source.
@@ -130,13 +125,17 @@ impl Budgets {
     }
 
     fn held(&self, source: Source, budget: Budget) -> u64 {
-        self.ledgers.read(Some(source), |ledger| ledger.held(source, budget))
+        self.ledgers.sum(Some(source)).held(source, budget)
     }
 
-    /// Returns the first budget into which new work does not fit, and a guard to hold until the work has been added.
-    fn check(&self, charge: Charge) -> (Result<(), Budget>, Option<MutexGuard<'_, ()>>) {
-        let guard = self.ledgers.lock_if_scarce();
-        (if guard.is_some() { self.ledgers.read(charge.source, |ledger| ledger.check(charge)) } else { Ok(()) }, guard)
+    /// Returns the first budget into which `charge` does not fit in place of `replaced`, and a guard to hold until it
+    /// has been added.
+    fn check(&self, charge: Charge, replaced: Charge) -> (Result<(), Budget>, Option<MutexGuard<'_, ()>>) {
+        let Some(guard) = self.ledgers.lock_if_scarce() else { return (Ok(()), None) };
+
+        let mut ledger = self.ledgers.sum(charge.source);
+        ledger.remove(replaced);
+        (ledger.check(charge), Some(guard))
     }
 
     /// Reserves resources for new work, or refuses it.
@@ -147,7 +146,7 @@ impl Budgets {
     /// Like [`Self::reserve`], but a failure does not count as a refusal.
     pub(crate) fn try_reserve(self: &Arc<Self>, source: Option<Source>, cost: Cost) -> Result<Reservation, Budget> {
         let charge = Charge { source, cost };
-        let (fits, _guard) = self.check(charge);
+        let (fits, _guard) = self.check(charge, Charge::default());
         fits?;
 
         let part = current_part();
@@ -202,9 +201,9 @@ impl Budgets {
     fn refuse(&self, source: Option<Source>, budget: Budget) -> OverBudget {
         self.metrics.budgets.refusals.inc(budget);
         if let Some(times) = self.throttles[budget.index()].due(Instant::now()) {
-            let (utilisation, limit) =
-                self.ledgers.read(None, |ledger| (ledger.utilisation(budget), ledger.limit(budget)));
-            let held = source.map(|source| self.held(source, budget));
+            let ledger = self.ledgers.sum(source);
+            let (utilisation, limit) = (ledger.utilisation(budget), ledger.limit(budget));
+            let held = source.map(|source| ledger.held(source, budget));
 
             let setting = match budget {
                 Budget::Connections => "front.max_connections",
@@ -266,34 +265,31 @@ impl Reservation {
         Self { budgets: Arc::clone(&self.budgets), charge, part: self.part, may_autotune: self.may_autotune, excess }
     }
 
-    /// Charges this reservation to another source. Fails if it does not fit into that source's share.
+    /// Charges this reservation to another source, and moves it to this thread's ledger. Fails if it does not fit into
+    /// that source's share.
     pub(crate) fn assign(&mut self, source: Option<Source>) -> Result<(), OverBudget> {
-        if source == self.charge.source {
+        let (charge, part) = (Charge { source, ..self.charge }, current_part());
+        let is_same_source = source == self.charge.source;
+        if is_same_source && part == self.part {
             return Ok(());
         }
 
-        self.unbook();
-        self.charge.source = source;
-        let (fits, _guard) = self.budgets.check(self.charge);
-        self.part = self.book();
-        fits.map_err(|budget| self.budgets.refuse(source, budget))
+        let (fits, _guard) = self.budgets.check(charge, self.charge);
+        self.budgets.ledgers.change(part.into(), |ledger| {
+            ledger.add(charge);
+            ledger.excess += u64::from(self.excess);
+        });
+        self.remove_from_ledger();
+        (self.charge, self.part) = (charge, part);
+
+        if is_same_source { Ok(()) } else { fits.map_err(|budget| self.budgets.refuse(source, budget)) }
     }
 
-    fn unbook(&self) {
+    fn remove_from_ledger(&self) {
         self.budgets.ledgers.change(self.part.into(), |ledger| {
             ledger.remove(self.charge);
             ledger.excess -= u64::from(self.excess);
         });
-    }
-
-    /// Adds the resources to this thread's ledger, and returns its index.
-    fn book(&self) -> u16 {
-        let part = current_part();
-        self.budgets.ledgers.change(part.into(), |ledger| {
-            ledger.add(self.charge);
-            ledger.excess += u64::from(self.excess);
-        });
-        part
     }
 
     /// Changes the cost of work that has already been admitted.
@@ -325,7 +321,7 @@ impl Reservation {
 
         self.may_autotune = false;
         self.set_buffers(bytes);
-        if self.excess == 0 || self.budgets.ledgers.read(None, Ledger::allows_excess) {
+        if self.excess == 0 || self.budgets.ledgers.sum(None).allows_excess() {
             return Ok(());
         }
 
@@ -337,13 +333,17 @@ impl Reservation {
     /// recorded as excess instead of being refused. A source whose downloads fill its share therefore does not lose its
     /// calls.
     pub(crate) fn set_buffers(&mut self, bytes: u32) {
-        self.unbook();
-        let (fits, _guard) =
-            self.budgets.check(Charge { cost: Cost { buffers: bytes, ..Cost::default() }, ..self.charge });
+        let (before, excess_before) = (self.charge, self.excess);
+        let wanted = Charge { cost: Cost { buffers: bytes, ..Cost::default() }, ..before };
+        let (fits, _guard) = self.budgets.check(wanted, before);
 
         self.charge.cost.buffers = if fits.is_ok() { bytes } else { 0 };
         self.excess = bytes - self.charge.cost.buffers;
-        self.part = self.book();
+        self.budgets.ledgers.change(self.part.into(), |ledger| {
+            ledger.remove(before);
+            ledger.add(self.charge);
+            ledger.excess = ledger.excess - u64::from(excess_before) + u64::from(self.excess);
+        });
     }
 
     pub(crate) fn release_buffers(&mut self) {
@@ -354,7 +354,7 @@ impl Reservation {
 
     /// Fails if the work holds excess data, and its receiver has made no progress for too long.
     pub(crate) fn check_stall(&self, progress: &Progress) -> Result<(), OverBudget> {
-        let timeout = || self.budgets.ledgers.read(None, |ledger| ledger.stall_timeout(progress.is_reading));
+        let timeout = || self.budgets.ledgers.sum(None).stall_timeout(progress.is_reading);
         let is_overdue = self.excess > 0 && progress.stalled_for() >= timeout();
         if is_overdue { Err(self.budgets.refuse(self.source(), Budget::Memory)) } else { Ok(()) }
     }
@@ -380,6 +380,6 @@ impl Reservation {
 
 impl Drop for Reservation {
     fn drop(&mut self) {
-        self.unbook();
+        self.remove_from_ledger();
     }
 }

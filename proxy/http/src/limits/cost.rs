@@ -55,10 +55,6 @@ impl Cost {
     pub(crate) const COPY_TRANSFER: Self =
         Self { has_client: false, upstream: None, is_transfer: true, memory: 0, buffers: 64 * KIB };
 
-    pub(crate) fn memory(bytes: u32) -> Self {
-        Self { memory: bytes, ..Self::default() }
-    }
-
     /// An HTTP/2 request with a head and a body of these sizes. Both count twice, because they are copied for the
     /// shard. Only the start of a large body counts, because flow control limits how much of it is in memory.
     pub(crate) fn http2_request(head: usize, body: u64) -> Self {

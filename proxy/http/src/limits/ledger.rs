@@ -41,6 +41,8 @@ pub struct MemoryUse {
     pub cgroup: f64,
     /// Number of tunnels in the old processes.
     pub old_tunnels: u64,
+    /// Bytes in the copies of files.
+    pub copies: u64,
 }
 
 /// The resources that the process has for clients.
@@ -71,8 +73,9 @@ pub(super) struct Ledger {
     memory: u64,
     /// Fraction of the memory that is really in use.
     in_use: f64,
-    /// The part of the memory budget that is charged for the tunnels of old processes after an in-place upgrade.
-    inherited: u64,
+    /// This ledger's share of the memory that no worker has reserved: the copies of files, and the tunnels of old
+    /// processes after an in-place upgrade.
+    unreserved: u64,
     /// Bytes that have arrived although they do not fit into the buffers budget.
     pub(super) excess: u64,
     /// Utilisation derived from the measured memory. It is a lower bound for the utilisation of the memory and buffers
@@ -126,15 +129,15 @@ impl Ledger {
 
     /// Records the measured memory use. Sources are limited to their shares once 75 % of the memory is in use, and the
     /// memory and buffers budgets count as exhausted at 95 %.
-    pub(super) fn set_measured_memory(&mut self, MemoryUse { bytes, cgroup, old_tunnels }: MemoryUse) {
+    pub(super) fn set_measured_memory(&mut self, MemoryUse { bytes, cgroup, old_tunnels, copies }: MemoryUse) {
         self.in_use = cgroup.max(bytes as f64 / self.memory as f64);
         self.measured = 2.0 * self.in_use - 0.9;
 
         let tunnel = Cost::upstream(Destination::Relay, false, false).tunnel(true);
-        let inherited = old_tunnels * u64::from(tunnel.memory);
+        let unreserved = (old_tunnels * u64::from(tunnel.memory) + copies) / self.parts;
         let total = &mut self.total[Budget::Memory.index()];
-        *total = total.saturating_sub(self.inherited) + inherited;
-        self.inherited = inherited;
+        *total = total.saturating_sub(self.unreserved) + unreserved;
+        self.unreserved = unreserved;
     }
 
     /// Returns the fraction of the memory that is in use or the fraction that is reserved, whichever is larger. The

@@ -40,8 +40,8 @@ impl Ledgers {
         result
     }
 
-    pub(super) fn change_all(&self, change: impl Fn(usize, &mut Ledger)) {
-        (0..self.parts.len()).for_each(|part| self.change(part, |ledger| change(part, ledger)));
+    pub(super) fn change_all(&self, change: impl Fn(&mut Ledger)) {
+        (0..self.parts.len()).for_each(|part| self.change(part, &change));
     }
 
     /// Returns whether every budget is certain to be less than half full.
@@ -55,10 +55,40 @@ impl Ledgers {
         (!self.is_light()).then(|| self.admission.lock())
     }
 
-    /// Reads the sum of all parts, in which only `source` has an entry.
-    pub(super) fn read<T>(&self, source: Option<Source>, read: impl FnOnce(&Ledger) -> T) -> T {
+    /// Returns the sum of all parts, in which only `source` has an entry.
+    pub(super) fn sum(&self, source: Option<Source>) -> Ledger {
         let mut sum = Ledger::part_of(1);
         self.parts.iter().for_each(|part| sum.include(&part.0.lock(), source));
-        read(&sum)
+        sum
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::net::Ipv4Addr;
+
+    use proxy_base::metrics::Budget;
+
+    use super::*;
+    use crate::limits::{Capacity, Cost, ledger::Charge};
+
+    #[test]
+    fn workers_share_a_lock_only_while_one_has_half_of_its_part() {
+        let ledgers = Ledgers::new(4);
+        let capacity = Capacity { connections: 80, files: 1000, ports: 1000, memory: 1 << 30 };
+        ledgers.change_all(|ledger| ledger.set_capacity(capacity));
+
+        let source = Source::new(Ipv4Addr::new(203, 0, 113, 1).into());
+        let charge = Charge { source: Some(source), cost: Cost::CONNECTION };
+        (0..36).for_each(|number| ledgers.change(number % 4, |ledger| ledger.add(charge)));
+        assert!(ledgers.lock_if_scarce().is_none());
+
+        (0..12).for_each(|_| ledgers.change(3, |ledger| ledger.add(charge)));
+        assert!(ledgers.lock_if_scarce().is_some());
+        assert_eq!(ledgers.sum(None).utilisation(Budget::Connections), 0.6);
+        assert_eq!(ledgers.sum(Some(source)).held(source, Budget::Connections), 48);
+
+        (0..12).for_each(|_| ledgers.change(3, |ledger| ledger.remove(charge)));
+        assert!(ledgers.lock_if_scarce().is_none());
     }
 }

@@ -36,7 +36,7 @@ impl Fixture {
         let (line, host) = first.rsplit_once(' ').unwrap();
         let headers: String = headers.lines().map(|header| format!("{header}\r\n")).collect();
         let bytes = format!("{line} HTTP/1.1\r\nHost: {host}\r\n{headers}\r\n").into_bytes();
-        let request = head::parse(&bytes).unwrap();
+        let Ok(request) = head::parse(&bytes) else { return "400".into() };
         let peer = SocketAddr::new(peer.parse().unwrap(), 1);
         let origin = Origin::new(peer, &self.routes.trusted);
         let arrival = Arrival { listener: "[::]:80".parse().unwrap(), peer, origin: &origin };
@@ -106,7 +106,7 @@ fn no_spelling_bypasses_a_restriction() {
     }
     fixture.check(INGRESS, &[("GET / intern.example\nX-Forwarded-Host: meet", "403")]);
     // Without routes, the shard decides about such requests.
-    Fixture::new("", "").check(OUTSIDE, &[("GET /a/../b a:b", "shard"), ("GET http://a/ b", "shard")]);
+    Fixture::new("", "").check(OUTSIDE, &[("GET /a/../b a:b", "shard"), ("GET /a#b b", "shard")]);
 }
 
 #[test]

@@ -15,8 +15,8 @@ fn finds_path_and_query() {
         ("/ten/http-bind?room=x&token=y", "/ten/http-bind", Some("room=x&token=y")),
         ("/", "/", None),
         ("/?", "/", Some("")),
-        ("http://meet.example/room?x=1", "/room", Some("x=1")),
-        ("https://meet.example", "", None),
+        ("http://x/room?x=1", "/room", Some("x=1")),
+        ("https://x", "", None),
         ("*", "*", None),
         ("/r%C3%B6om?room=r\u{f6}om", "/r%C3%B6om", Some("room=r\u{f6}om")),
         ("/a?b?c#d", "/a", Some("b?c")),
@@ -25,6 +25,14 @@ fn finds_path_and_query() {
         let head = parsed(&text).unwrap_or_else(|error| panic!("{target}: {error}"));
         assert_eq!(str::from_utf8(head.url.path), Ok(path), "{target}");
         assert_eq!(head.url.query, query.map(str::as_bytes), "{target}");
+    }
+}
+
+#[test]
+fn url_must_agree_with_host() {
+    for target in ["http://other/", "http://user@x/", "http://x:81/"] {
+        let text = format!("GET {target} HTTP/1.1\r\nHost: x\r\n\r\n");
+        assert_eq!(parsed(&text).err(), Some(HeadError::AmbiguousTarget), "{target}");
     }
 }
 

@@ -87,7 +87,7 @@ fn source_that_holds_nothing_is_forgotten() {
 fn old_processes_and_the_cgroup_count_towards_the_memory() {
     let mut ledger = ledger();
     for (cgroup, old_tunnels, admitted) in [(0.96, 0, 0), (0.0, 8192, 4096), (0.0, 0, 4096)] {
-        ledger.set_measured_memory(MemoryUse { bytes: 0, cgroup, old_tunnels });
+        ledger.set_measured_memory(MemoryUse { bytes: 0, cgroup, old_tunnels, copies: 0 });
         assert_eq!(take(&mut ledger, Charge { source: None, cost: Cost::CONNECTION }, usize::MAX), admitted);
     }
 }

@@ -10,7 +10,7 @@ use std::{
 use futures_util::future::join_all;
 use tokio::time::sleep;
 
-use super::{Client, PATHS, Path};
+use super::{Body, Client, PATHS, Path};
 use crate::support::{
     Port, Process, RawShard, TestProxy,
     nginx::nginx_with,
@@ -20,6 +20,8 @@ use crate::support::{
 
 const SCRIPT: &str = "/libs/app.bundle.min.js";
 const GZIP: &str = "Accept-Encoding: gzip\r\n";
+/// nginx does not compress the response to such a request.
+const THROUGH_PROXY: &str = "Accept-Encoding: gzip\r\nVia: 1.1 office\r\n";
 
 /// An nginx that serves files as Jitsi's does. Each host name and each tenant has a directory of its own.
 struct Site {
@@ -73,7 +75,9 @@ impl Site {
         self.get(target, "").await.text().lines().next().unwrap().into()
     }
 
-    fn downloads(&self, target: &str) -> usize {
+    async fn downloads(&self, target: &str) -> usize {
+        // nginx logs a request after it has sent the response, but before it reads another.
+        Wire::connect(self.port.address()).await.request("GET /index.html HTTP/1.0\r\n\r\n").await;
         fs::read_to_string(self.root.join("access.log")).unwrap().matches(&format!("\"GET {target} ")).count()
     }
 }
@@ -88,10 +92,10 @@ async fn crowd_gets_what_nginx_sends_from_one_download() {
     for target in [format!("{SCRIPT}?v=1"), format!("/acme{SCRIPT}?v=1"), "/css/all.css".into()] {
         let hosts =
             if target.starts_with("/acme") { &["meet.example"][..] } else { &["meet.example", "other.example"] };
-        for (host, encoding) in hosts.iter().flat_map(|host| [(host, GZIP), (host, "")]) {
+        for (host, encoding) in hosts.iter().flat_map(|host| [(host, THROUGH_PROXY), (host, GZIP)]) {
             let request = format!("GET {target} HTTP/1.1\r\nHost: {host}\r\n{encoding}\r\n");
             let direct = Wire::connect(site.port.address()).await.request(request).await;
-            let before = site.downloads(&target);
+            let before = site.downloads(&target).await;
 
             for response in join_all((0..30).map(|_| site.get_from(host, &target, encoding))).await {
                 assert!(response.status == 200 && response.body == direct.body, "{host} {target} {encoding}");
@@ -99,7 +103,7 @@ async fn crowd_gets_what_nginx_sends_from_one_download() {
                     assert_eq!(response.header(name), direct.header(name), "{name} of {target}");
                 }
             }
-            assert_eq!(site.downloads(&target) - before, 1, "{host} {target} {encoding}");
+            assert_eq!(site.downloads(&target).await - before, 1, "{host} {target} {encoding}");
         }
     }
 }
@@ -124,7 +128,7 @@ async fn stranger_gets_no_copy_from_behind_a_password_or_an_address_rule() {
                 assert!(refused.status == refusal && refused.text().starts_with("<html>"), "{rules}");
             }
             // The refusals are downloads too.
-            assert_eq!(site.downloads(target), if admitted == inside { 3 } else { 4 }, "{rules}");
+            assert_eq!(site.downloads(target).await, if admitted == inside { 3 } else { 4 }, "{rules}");
         }
     }
 }
@@ -202,11 +206,11 @@ async fn truncated_file_is_not_kept() {
 
 #[tokio::test]
 async fn copies_take_at_most_an_eighth_of_the_memory() {
-    let (shard, downloads) = file_server(|_| (3 << 20, text(3 << 20))).await;
+    let (shard, downloads) = file_server(|head| (3 << 20, head[..14].to_owned() + &text((3 << 20) - 14))).await;
     let client = Client::start(Path::Http1, &[("s1", shard.addr)], "front: {memory: 256MiB}\n").await;
     let load_all = async || {
         for number in 0..12 {
-            assert_eq!(client.get(&format!("/libs/{number}.wasm")).await.1.len(), 3 << 20);
+            assert_eq!(client.get(&format!("/libs/{number:02}.wasm")).await.1.len(), 3 << 20);
         }
     };
 
@@ -217,4 +221,30 @@ async fn copies_take_at_most_an_eighth_of_the_memory() {
 
     let used = r#"roompin_budget_used_ratio{budget="memory"}"#;
     until("the copies to count", async || client.secure.proxy.metric(used).await >= 30.0 / 128.0).await;
+}
+
+#[tokio::test]
+async fn many_urls_of_one_file_do_not_fill_the_memory() {
+    let (shard, downloads) = file_server(|_| (3 << 20, text(3 << 20))).await;
+    let client = Client::start(Path::Http1, &[("s1", shard.addr)], "front: {memory: 256MiB}\n").await;
+
+    for version in (0..15).chain(0..15) {
+        assert_eq!(client.get(&format!("/libs/a.wasm?v={version}")).await.1.len(), 3 << 20);
+    }
+    assert_eq!(downloads.lock().unwrap().len(), 15);
+}
+
+#[tokio::test]
+async fn failed_fetch_is_repeated_by_the_next_request() {
+    let (shard, downloads) = file_server(|head| (900, text(if head.contains("unlucky") { 0 } else { 900 }))).await;
+    let mut client = Client::start(Path::Http2, &[("s1", shard.addr)], "").await;
+    client.headers = vec![("user-agent", "unlucky".into())];
+    assert!(!client.send_http2("GET", "/libs/a.wasm", Body::None).await.is_ok_and(|(status, _)| status == 200));
+
+    client.headers.clear();
+    downloads.lock().unwrap().clear();
+    for _ in 0..3 {
+        assert_eq!(client.get("/libs/a.wasm").await, (200, text(900)));
+    }
+    assert_eq!(downloads.lock().unwrap().len(), 1);
 }

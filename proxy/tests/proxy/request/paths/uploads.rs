@@ -1,15 +1,18 @@
-//! Large uploads to a route's server, sent by curl.
+//! Uploads to a route's server.
 
 use std::{fs, future::pending, time::Duration};
 
 use tokio::{
     io::{AsyncReadExt, AsyncWriteExt, BufReader, copy_buf, sink},
     process::Command,
-    time::sleep,
+    time::{sleep, timeout},
 };
 
-use super::{Client, Path};
-use crate::support::{RawShard, require, wire::fields};
+use super::{Body, Client, Path};
+use crate::support::{
+    RawShard, require,
+    wire::{Wire, fields},
+};
 
 const PROTOCOLS: [&str; 2] = ["--http1.1", "--http2"];
 
@@ -99,4 +102,40 @@ async fn client_sees_a_413_that_precedes_the_end_of_its_upload() {
         }
         assert_eq!(upload(&client, protocol, "/limited/a", 100 << 20).await, "413 30");
     }
+}
+
+#[tokio::test]
+async fn blocked_upload_keeps_its_buffers() {
+    let server = RawShard::start(|wire, _| async move {
+        let _unread = wire;
+        pending::<()>().await;
+    })
+    .await;
+    let client = start(&server).await;
+    let mut wire = Wire::connect(client.secure.plain).await;
+    wire.send("PUT /dav/a HTTP/1.1\r\nHost: a\r\nContent-Length: 1000000000\r\n\r\n").await;
+
+    while timeout(Duration::from_secs(4), wire.tcp.write_all(&[0; 65_536])).await.is_ok_and(|sent| sent.is_ok()) {}
+    assert!(client.secure.proxy.metric(r#"roompin_budget_used_ratio{budget="buffers"}"#).await > 0.0);
+}
+
+/// The server closes a pooled connection on receiving the second request, whose body has not been sent yet.
+#[tokio::test]
+async fn upload_that_waits_for_continue_is_retried_on_a_closing_connection() {
+    let server = RawShard::start(|mut wire, head| async move {
+        if head.starts_with("PUT") {
+            wire.send("HTTP/1.1 100 Continue\r\n\r\n").await;
+        }
+        let body = wire.body(&head).await;
+        wire.respond_ok(&body, "").await;
+        wire.head().await;
+    })
+    .await;
+    let client = start(&server).await;
+    assert_eq!(client.send("POST", "/dav/a", Body::WithLength("a")).await.0, 200);
+
+    let mut wire = Wire::connect(client.secure.plain).await;
+    wire.send("PUT /dav/a HTTP/1.1\r\nHost: a\r\nExpect: 100-continue\r\nContent-Length: 2\r\n\r\n").await;
+    assert!(wire.head().await.unwrap().starts_with("HTTP/1.1 100 "));
+    assert_eq!(wire.request("ok").await.text(), "ok");
 }
