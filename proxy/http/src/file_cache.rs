@@ -10,7 +10,7 @@ use std::{
         Arc, OnceLock, Weak,
         atomic::{AtomicU64, Ordering::Relaxed},
     },
-    time::Duration,
+    time::{Duration, Instant},
 };
 
 use bytes::Bytes;
@@ -22,6 +22,13 @@ pub(crate) use self::policy::{ANONYMOUS_FIELDS, Identity, Key, is_application_fi
 use crate::limits::Budgets;
 
 const LIFETIME: Duration = Duration::from_secs(60);
+/// The lifetime of the first copy of a script's version. Each further copy lasts twice as long, up to [`LIFETIME`].
+///
+/// An upgrade can replace the page before the scripts, and a browser keeps a wrong script for a year. In this way, a copy
+/// from that gap outlasts it by little more than its length.
+const FIRST_LIFETIME: Duration = Duration::from_secs(2);
+/// Time for which a version that nobody requests is remembered.
+const VERSION_MEMORY: Duration = Duration::from_secs(7 * 24 * 3600);
 /// Far more than the files of all shards that visitors load within [`LIFETIME`].
 const MAX_ENTRIES: u64 = 16 * 1024;
 /// Twice the size of the application's largest script.
@@ -39,7 +46,10 @@ pub(crate) struct Entry {
 
 #[derive(Debug)]
 pub struct FileCache {
-    entries: Cache<Key, Arc<Entry>>,
+    /// By file and by the number of times that its lifetime has doubled.
+    entries: Cache<(Key, u32), Arc<Entry>>,
+    /// The time of the first copy of each script's version.
+    versions: Cache<Key, Instant>,
     /// Equal files share one copy. Most shards and tenants have the same, and a client can ask for one under any number
     /// of URLs.
     by_content: DashMap<blake3::Hash, Weak<FileCopy>>,
@@ -49,18 +59,30 @@ pub struct FileCache {
 impl Default for FileCache {
     fn default() -> Self {
         let entries = Cache::builder().max_capacity(MAX_ENTRIES).time_to_live(LIFETIME).build();
-        Self { entries, by_content: DashMap::new(), size: Arc::default() }
+        let versions = Cache::builder().max_capacity(MAX_ENTRIES).time_to_idle(VERSION_MEMORY).build();
+        Self { entries, versions, by_content: DashMap::new(), size: Arc::default() }
     }
 }
 
 impl FileCache {
     pub(crate) fn entry(&self, file: Key) -> Arc<Entry> {
-        self.entries.get_with(file, Arc::default)
+        self.entries.get_with(self.current(file), Arc::default)
+    }
+
+    fn current(&self, file: Key) -> (Key, u32) {
+        let age =
+            self.versions.get(&file).map_or(Duration::ZERO, |first| first.elapsed().min(LIFETIME + FIRST_LIFETIME));
+        (file, (age.as_secs() / FIRST_LIFETIME.as_secs() + 1).ilog2())
+    }
+
+    /// Records that the shard's page names this version of a script.
+    pub(crate) fn record_version(&self, file: Key) {
+        self.versions.get_with(file, Instant::now);
     }
 
     /// Lets the next request fetch the file again.
     pub(crate) fn forget(&self, file: Key) {
-        self.entries.invalidate(&file);
+        self.entries.invalidate(&self.current(file));
     }
 
     /// Returns the size of all copies, including those that are incomplete or that only a slow client still holds.
@@ -94,6 +116,7 @@ impl FileCache {
             self.entries.invalidate_all();
         }
         self.entries.run_pending_tasks();
+        self.versions.run_pending_tasks();
         self.by_content.retain(|_, copy| copy.strong_count() > 0);
     }
 }

@@ -136,7 +136,7 @@ mod tests {
     #[test]
     fn meter_can_be_read_repeatedly() {
         let (meter, _held) = (Meter::new(), std::hint::black_box(vec![1_u8; 8 << 20]));
-        assert!((0..2).all(|_| meter.read(&OlderTunnels::default()).bytes > 8 << 20));
+        assert!((0..2).all(|_| meter.read(&OlderTunnels::default(), 0).bytes > 8 << 20));
     }
 
     #[test]

@@ -99,7 +99,7 @@ impl Exchange<'_> {
             let head = self.wait(client, server, |server, cx| server.poll_head(cx, method, limit)).await?;
             match head.status {
                 100 => Box::pin(self.body.send_continue(client, settings.front.write_timeout)).await,
-                101 if !(request.is_websocket && head.switches_to_websocket) => {
+                101 if !(request.is_websocket && head.names_websocket) => {
                     return Err(ResponseError::Switch.into());
                 }
                 102..200 => {}

@@ -113,6 +113,7 @@ impl Exchange<'_> {
             let Some((address, _)) = page.filter(|(_, page)| file_cache::refers_to(page.bytes(), reference)) else {
                 return Ok(None);
             };
+            self.admitted.shared.files.record_version(file);
             page_server = Some(address);
         }
 

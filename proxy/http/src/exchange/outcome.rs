@@ -8,7 +8,7 @@ use proxy_routing::routing::Routed;
 use super::{Admitted, Exchange, Failure};
 use crate::{
     ProxyState,
-    access_log::{self, EndedRequest},
+    access_log::{self, EndedRequest, Served},
     fields::Configured,
     http1::{refusal::Refusal, response::LocalResponse},
     info::RequestInfo,
@@ -62,7 +62,9 @@ impl Exchange<'_> {
             return Ok(());
         };
 
-        self.count(failure.outcome());
+        // A rejected handshake counts as such, whatever becomes of the response's body.
+        let is_rejected = request.is_websocket && self.served.status != 0;
+        self.count(if is_rejected { RequestOutcome::from_status(self.served.status) } else { failure.outcome() });
         let Some(refusal) = failure.refusal() else {
             self.log(None);
             return Err(None);
@@ -70,13 +72,14 @@ impl Exchange<'_> {
 
         let refusal = refusal.for_destination(self.routed.service.is_some());
         shared.metrics.refusals.inc(refusal.label());
-        let has_responded = self.served.status != 0;
-        if !has_responded {
-            self.served.status = refusal.status();
-        }
-        self.log(Some(if let Failure::Refused(_) = failure { &refusal } else { &failure }));
+        let response = (self.served.status == 0).then(|| {
+            let response = refusal.response(settings.front.error_page.as_ref(), request.wants_page());
+            self.served = Served { status: response.status, bytes: response.body_for(request.method).len() as u64 };
+            response
+        });
 
-        Err((!has_responded).then(|| refusal.response(settings.front.error_page.as_ref(), request.wants_page())))
+        self.log(Some(if let Failure::Refused(_) = failure { &refusal } else { &failure }));
+        Err(response)
     }
 
     /// Returns the headers to set on an error response.

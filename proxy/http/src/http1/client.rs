@@ -157,7 +157,7 @@ impl ClientStream {
             return Poll::Ready(Err(None));
         }
 
-        let used = self.body.decode_into(&self.read_buffer, content).map_err(|_| Refusal::Head(HeadError::Framing))?;
+        let used = self.body.decode_into(&self.read_buffer, content).map_err(|_| Refusal::Head(HeadError::Chunk))?;
         self.read_buffer.advance(used);
         Poll::Ready(Ok(self.body.is_complete()))
     }

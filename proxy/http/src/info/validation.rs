@@ -29,6 +29,8 @@ pub(crate) enum HeadError {
     Version,
     #[error("Content-Length or Transfer-Encoding is invalid or repeated, or both are present")]
     Framing,
+    #[error("the body has a malformed chunk")]
+    Chunk,
     #[error("HTTP/1.1 requires exactly one Host header")]
     Host,
     #[error("the request target is neither a path nor a URL")]

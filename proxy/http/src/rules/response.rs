@@ -56,7 +56,8 @@ pub(crate) struct ResponseHead {
     pub(crate) body: ResponseBody,
     /// Whether the server's connection can carry another request after this response.
     pub(crate) is_reusable: bool,
-    pub(crate) switches_to_websocket: bool,
+    /// Whether the server switches to WebSocket (101), or requires it (426).
+    pub(crate) names_websocket: bool,
 }
 
 impl ResponseHead {
@@ -131,7 +132,7 @@ impl ResponseHead {
             fields,
             body,
             is_reusable: connection.persists(is_http_10) && body != ResponseBody::UntilClose && !is_suspect,
-            switches_to_websocket: status == 101 && names_websocket,
+            names_websocket: names_websocket && matches!(status, 101 | 426),
         })
     }
 
@@ -186,13 +187,15 @@ impl ClientResponse<'_> {
         if self.delimiter() == Delimiter::Chunks {
             bytes.add(b"Transfer-Encoding", b"chunked");
         }
-        if self.head.switches_to_websocket {
+        if self.head.names_websocket {
             bytes.add(b"Upgrade", b"websocket");
             bytes.add(b"Connection", b"Upgrade");
-        } else if !self.keeps_connection() {
-            bytes.add(b"Connection", b"close");
-        } else if self.request.version == Version::Http10 {
-            bytes.add(b"Connection", b"keep-alive");
+        }
+        match (self.head.status, self.keeps_connection(), self.request.version) {
+            (101, ..) => {}
+            (_, false, _) => bytes.add(b"Connection", b"close"),
+            (_, true, Version::Http10) => bytes.add(b"Connection", b"keep-alive"),
+            _ => {}
         }
         bytes.extend_from_slice(b"\r\n");
     }

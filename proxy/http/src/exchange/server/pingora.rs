@@ -26,6 +26,7 @@ use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use super::Socket;
 use crate::{
     fields::FieldSink,
+    http1::chunks::MalformedChunk,
     rules::{
         request::ServerRequest,
         response::{MAX_HEAD, ResponseError, ResponseHead},
@@ -98,12 +99,12 @@ fn write<T>(write: impl Future<Output = pingora::Result<T>>) -> Result<(), Respo
 impl From<pingora::BError> for ResponseError {
     /// Omits pingora's description, which can quote the request target or the response.
     fn from(error: pingora::BError) -> Self {
-        match error.etype() {
-            ErrorType::ConnectionClosed => Self::Closed,
-            kind => match error.cause.as_ref() {
-                Some(cause) => io::Error::other(format!("{}: {cause}", kind.as_str())).into(),
-                None => io::Error::other(kind.as_str()).into(),
-            },
+        match (error.etype(), error.cause.as_ref()) {
+            (ErrorType::ConnectionClosed, _) => Self::Closed,
+            (kind, _) if kind.as_str() == "InvalidChunk" => MalformedChunk.into(),
+            (_, Some(cause)) => io::Error::other(cause.to_string()).into(),
+            (ErrorType::InvalidHTTPHeader, None) => io::Error::other("a head has an invalid status or length").into(),
+            (kind, None) => io::Error::other(kind.as_str()).into(),
         }
     }
 }

@@ -29,8 +29,12 @@ fn hop_by_hop_headers_are_removed_and_shard_header_is_added() {
          Access-Control-Expose-Headers: X-Jitsi-Shard\r\n\r\n"
     );
 
-    for start in ["200 OK\r\nx-jitsi-shard: own", "502 Bad Gateway"] {
-        let response = format!("HTTP/1.1 {start}\r\nContent-Length: 0\r\n\r\n");
+    for start in [
+        "200 OK\r\nx-jitsi-shard: own\r\nContent-Length: 0",
+        "502 Bad Gateway\r\nContent-Length: 0",
+        "426 Upgrade Required\r\nContent-Length: 0\r\nUpgrade: websocket\r\nConnection: Upgrade",
+    ] {
+        let response = format!("HTTP/1.1 {start}\r\n\r\n");
         assert_eq!(forwarded("HTTP/1.1", &response), response);
     }
 }

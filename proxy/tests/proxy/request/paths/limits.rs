@@ -53,7 +53,9 @@ async fn silent_server_times_out() {
             format!("upstream: {{response_timeout: {response}}}\ntunnels: {{handshake_timeout: {handshake}}}");
         let client = start(path, &server, &settings).await;
         for target in TARGETS {
-            assert_eq!(client.get(target).await.0, 504, "{path:?} {target}");
+            let (status, body) = client.get(target).await;
+            assert_eq!(status, 504, "{path:?} {target}");
+            client.secure.proxy.until_logged(&["status=504", &format!("bytes={}", body.len())]).await;
         }
     }
 }
