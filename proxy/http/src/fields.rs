@@ -92,7 +92,7 @@ pub(crate) fn is(text: &[u8], known: &str) -> bool {
     text.eq_ignore_ascii_case(known.as_bytes())
 }
 
-/// Returns whether two names are equal apart from case, and from `_` in place of `-`. CGI and WSGI servers, and
+/// Compares two field names, ignoring case and treating `_` as `-`. CGI and WSGI servers, and
 /// Prosody, cannot tell such names apart.
 #[inline]
 pub(crate) fn is_same_name(one: &[u8], other: &[u8]) -> bool {
@@ -116,7 +116,7 @@ pub(crate) fn decimal(value: &[u8]) -> Option<u64> {
     digits.then(|| str::from_utf8(value).ok()?.parse().ok()).flatten()
 }
 
-/// What the `Connection` fields of a message say (RFC 9110 §7.6.1).
+/// The options in a message's `Connection` fields (RFC 9110 §7.6.1).
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct ConnectionOptions<'a> {
     close: bool,

@@ -1,7 +1,7 @@
 //! Copies of the web application's files, so that a shard compresses each of them only once a minute.
 //!
-//! A copy is only a body. Each request still goes to the shard as a `HEAD`, whose response decides on access, supplies
-//! the headers and selects the copy. [`policy`] says what may be kept.
+//! Only bodies are stored. Each request still goes to the shard as a `HEAD`. Its status decides whether the client has
+//! access, and its headers are sent to the client and identify the copy. [`policy`] decides what may be stored.
 
 mod policy;
 
@@ -19,20 +19,13 @@ use moka::sync::Cache;
 use proxy_base::metrics::Budget;
 
 pub(crate) use self::policy::{ANONYMOUS_FIELDS, Identity, Key, is_application_file, page_of, refers_to};
+use self::policy::{LIFETIME, MAX_FILE_BYTES, generation};
 use crate::limits::Budgets;
 
-const LIFETIME: Duration = Duration::from_secs(60);
-/// The lifetime of the first copy of a script's version. Each further copy lasts twice as long, up to [`LIFETIME`].
-///
-/// An upgrade can replace the page before the scripts, and a browser keeps a wrong script for a year. In this way, a copy
-/// from that gap outlasts it by little more than its length.
-const FIRST_LIFETIME: Duration = Duration::from_secs(2);
-/// Time for which a version that nobody requests is remembered.
+/// Time after its last request for which a script's version is remembered.
 const VERSION_MEMORY: Duration = Duration::from_secs(7 * 24 * 3600);
 /// Far more than the files of all shards that visitors load within [`LIFETIME`].
 const MAX_ENTRIES: u64 = 16 * 1024;
-/// Twice the size of the application's largest script.
-const MAX_FILE_BYTES: u64 = 16 << 20;
 /// The copies may take the memory budget divided by this number.
 const BUDGET_DIVISOR: u64 = 4;
 
@@ -46,7 +39,7 @@ pub(crate) struct Entry {
 
 #[derive(Debug)]
 pub struct FileCache {
-    /// By file and by the number of times that its lifetime has doubled.
+    /// By file and by [`generation`].
     entries: Cache<(Key, u32), Arc<Entry>>,
     /// The time of the first copy of each script's version.
     versions: Cache<Key, Instant>,
@@ -70,9 +63,8 @@ impl FileCache {
     }
 
     fn current(&self, file: Key) -> (Key, u32) {
-        let age =
-            self.versions.get(&file).map_or(Duration::ZERO, |first| first.elapsed().min(LIFETIME + FIRST_LIFETIME));
-        (file, (age.as_secs() / FIRST_LIFETIME.as_secs() + 1).ilog2())
+        let age = self.versions.get(&file).map_or(Duration::ZERO, |first| first.elapsed());
+        (file, generation(age))
     }
 
     /// Records that the shard's page names this version of a script.

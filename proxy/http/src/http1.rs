@@ -9,4 +9,4 @@ pub(crate) mod refusal;
 pub mod response;
 pub mod transport;
 
-pub(crate) use proxy_base::framing::{chunks, response_body};
+pub(crate) use proxy_base::framing::{body, chunks};

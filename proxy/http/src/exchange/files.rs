@@ -11,7 +11,7 @@ use super::{Client, Exchange, Failure, wait::QUIET_TIMEOUT};
 use crate::{
     fields::{FieldSink, decimal},
     file_cache::{self, ANONYMOUS_FIELDS, FileCopy, Identity, Key},
-    http1::{refusal::Refusal, response_body::ResponseBody},
+    http1::{body::RemainingBody, refusal::Refusal},
     limits::Cost,
     rules::{request::Outline, response::ResponseHead},
 };
@@ -25,7 +25,7 @@ impl Exchange<'_> {
             Some(_) => {}
             None => head.fields.add(b"Content-Length", copy.len().to_string().as_bytes()),
         }
-        head.body = ResponseBody::Length(copy.len() as u64);
+        head.body = RemainingBody::Length(copy.len() as u64);
 
         self.response_time = Some(self.admitted.started.elapsed());
         self.permit = None;
@@ -42,7 +42,7 @@ impl Exchange<'_> {
         }
     }
 
-    /// Asks the shard for the head of the response, and returns it with the copy of its body.
+    /// Sends a `HEAD` request to the shard, and returns the response with the matching copy.
     async fn find_copy(&mut self, client: &mut impl Client) -> Result<Option<(ResponseHead, Bytes)>, Failure> {
         let request = self.admitted.request;
         let outline = Outline { method: b"HEAD", target: request.target, only: None };
@@ -144,7 +144,7 @@ impl Exchange<'_> {
         }
 
         let address = server.address;
-        if head.body == ResponseBody::UntilClose || !is_expected(self.routed.shard, address, &head) {
+        if head.body == RemainingBody::UntilClose || !is_expected(self.routed.shard, address, &head) {
             return Ok(None);
         }
 

@@ -4,7 +4,7 @@ use bytes::BytesMut;
 
 use crate::{
     forwarded::Origin,
-    http1::{fuzzing::find_head, head, response_body::ResponseBody},
+    http1::{body::RemainingBody, fuzzing::find_head, head},
     info::HeadError,
     rules::{
         request::{Outline, ServerRequest},
@@ -66,7 +66,7 @@ pub fn answer(data: &[u8]) {
     check_body(head.body, &data[length..], 1 + data.len() % 7);
 }
 
-fn check_body(body: ResponseBody, bytes: &[u8], step: usize) {
+fn check_body(body: RemainingBody, bytes: &[u8], step: usize) {
     let (mut whole, mut content) = (body, BytesMut::from(bytes));
     let length = whole.decode(&mut content);
 

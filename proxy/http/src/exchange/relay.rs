@@ -16,7 +16,7 @@ use super::{
 };
 use crate::{
     bosh,
-    http1::{refusal::Refusal, response_body::ResponseBody},
+    http1::{body::RemainingBody, refusal::Refusal},
     rules::response::{ClientResponse, Delimiter, ResponseHead},
 };
 
@@ -93,7 +93,7 @@ impl Exchange<'_> {
         loop {
             unreserved += part.len() as u64;
             match head.body {
-                ResponseBody::Length(length) => self.hold_buffers(server, length.saturating_sub(self.served.bytes))?,
+                RemainingBody::Length(length) => self.hold_buffers(server, length.saturating_sub(self.served.bytes))?,
                 _ => self.hold_buffers_for_stream(server, &mut unreserved)?,
             }
 

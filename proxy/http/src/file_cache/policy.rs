@@ -1,20 +1,27 @@
 //! Decides which responses may be copied, and which copy belongs to a response. Performs no I/O.
 
+use std::time::Duration;
+
 use memchr::memmem;
 use router_core::shard::ShardId;
 
-use super::{LIFETIME, MAX_FILE_BYTES};
 use crate::{
     fields::{decimal, is, tokens},
     info::{Framing, RequestInfo},
     rules::response::ResponseHead,
 };
 
+pub(super) const LIFETIME: Duration = Duration::from_secs(60);
+/// The lifetime of the first copy of a script's version. See [`generation`].
+const FIRST_LIFETIME: Duration = Duration::from_secs(2);
+/// Twice the size of the application's largest script.
+pub(super) const MAX_FILE_BYTES: u64 = 16 << 20;
+
 /// The directories of Jitsi's static files. The page and `config.js`, which can differ between visitors, are elsewhere.
 const DIRECTORIES: [&str; 7] = ["libs", "css", "lang", "sounds", "images", "fonts", "static"];
 
-/// The only fields of a client with which a copy is fetched, so that it cannot be personal. `Via` keeps nginx from
-/// compressing.
+/// The client's fields that are sent when a copy is fetched. They identify no person. `Via` is included because nginx
+/// does not compress a response to a request that has it.
 pub(crate) const ANONYMOUS_FIELDS: [&str; 5] = ["host", "user-agent", "accept", "accept-encoding", "via"];
 
 /// Returns whether a request asks for the whole of a file of the application, without credentials and without asking
@@ -105,6 +112,16 @@ pub(crate) fn refers_to(page: &[u8], reference: &[u8]) -> bool {
     memmem::find_iter(page, reference).any(|start| !page.get(start + reference.len()).is_some_and(is_in_version))
 }
 
+/// Numbers the successive copies of a script's version, given the time since its first copy. Each generation lasts twice
+/// as long as the previous one. The last generation has no end, so its copies expire after [`LIFETIME`].
+///
+/// An upgrade can replace the page before the scripts, and a browser caches a wrong script for a year. A copy that was
+/// made during that gap must therefore expire soon after it.
+pub(super) fn generation(age: Duration) -> u32 {
+    let age = age.min(LIFETIME + FIRST_LIFETIME);
+    (age.as_secs() / FIRST_LIFETIME.as_secs() + 1).ilog2()
+}
+
 /// A hash that identifies the content of a response. It has a fixed size, and nobody can find a collision.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(crate) struct Key(blake3::Hash);
@@ -166,6 +183,13 @@ mod tests {
             let (head, _) = ResponseHead::parse(response.as_bytes(), b"HEAD").unwrap().unwrap();
             assert_eq!(Identity::of(&request(&format!("/libs/a.js{query}"), ""), &head), expected, "{query} {fields}");
         }
+    }
+
+    #[test]
+    fn new_version_is_fetched_again_at_doubling_intervals_for_about_a_minute() {
+        let at = |seconds| generation(Duration::from_secs(seconds));
+        let changes: Vec<_> = (1..3600).filter(|&seconds| at(seconds) != at(seconds - 1)).collect();
+        assert_eq!(changes, [2, 6, 14, 30, 62]);
     }
 
     #[test]

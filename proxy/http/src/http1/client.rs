@@ -16,11 +16,11 @@ use proxy_base::{
 use tokio::{io::AsyncWriteExt, net::TcpStream, time::Instant};
 
 use super::{
+    body::RemainingBody,
     chunks::ChunkScanner,
     head,
     linger::{LINGER_TIMEOUT, close_gracefully},
     refusal::Refusal,
-    response_body::ResponseBody,
     transport::Transport,
 };
 use crate::{
@@ -44,7 +44,7 @@ pub(crate) struct ClientStream {
     /// Data read from the socket but not yet consumed.
     read_buffer: BytesMut,
     /// The part of the current request's body that has not been read yet.
-    body: ResponseBody,
+    body: RemainingBody,
     pub(crate) permit: ConnectionPermit,
 }
 
@@ -63,7 +63,7 @@ pub(crate) enum ReadHeadError {
 
 impl ClientStream {
     pub(crate) fn new(tcp: impl Into<Transport>, peer: SocketAddr, permit: ConnectionPermit) -> Self {
-        Self { tcp: tcp.into(), peer, read_buffer: BytesMut::new(), body: ResponseBody::Length(0), permit }
+        Self { tcp: tcp.into(), peer, read_buffer: BytesMut::new(), body: RemainingBody::Length(0), permit }
     }
 
     /// Returns the client's address: the socket's peer, or the source address from a PROXY header.
@@ -141,8 +141,8 @@ impl ClientStream {
     /// Sets the framing of the body that follows the head.
     pub(crate) fn expect_body(&mut self, framing: Framing) {
         self.body = match framing {
-            Framing::Length(length) => ResponseBody::Length(length),
-            Framing::Chunked => ResponseBody::Chunked(ChunkScanner::for_request()),
+            Framing::Length(length) => RemainingBody::Length(length),
+            Framing::Chunked => RemainingBody::Chunked(ChunkScanner::for_request()),
         };
     }
 

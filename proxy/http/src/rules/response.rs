@@ -11,9 +11,9 @@ use thiserror::Error;
 use crate::{
     fields::{self, Configured, ConnectionOptions, FieldList, FieldSink, decimal, is},
     http1::{
+        body::RemainingBody,
         chunks::{ChunkScanner, MalformedChunk},
         response::write_status_line,
-        response_body::ResponseBody,
     },
     info::{RequestInfo, Version},
 };
@@ -53,7 +53,7 @@ pub(crate) struct ResponseHead {
     reason: Option<Box<str>>,
     /// The end-to-end fields.
     pub(crate) fields: FieldList,
-    pub(crate) body: ResponseBody,
+    pub(crate) body: RemainingBody,
     /// Whether the server's connection can carry another request after this response.
     pub(crate) is_reusable: bool,
     /// Whether the server switches to WebSocket (101), or requires it (426).
@@ -118,10 +118,10 @@ impl ResponseHead {
         }
 
         let body = match length {
-            _ if method == b"HEAD" || matches!(status, ..200 | 204 | 304) => ResponseBody::Length(0),
-            _ if is_chunked => ResponseBody::Chunked(ChunkScanner::for_response()),
-            Some(length) => ResponseBody::Length(length),
-            None => ResponseBody::UntilClose,
+            _ if method == b"HEAD" || matches!(status, ..200 | 204 | 304) => RemainingBody::Length(0),
+            _ if is_chunked => RemainingBody::Chunked(ChunkScanner::for_response()),
+            Some(length) => RemainingBody::Length(length),
+            None => RemainingBody::UntilClose,
         };
         let is_http_10 = parsed.version == Some(0);
         let is_suspect = is_chunked && (length.is_some() || is_http_10);
@@ -131,7 +131,7 @@ impl ResponseHead {
             reason: parsed.reason.filter(|reason| Some(*reason) != code.canonical_reason()).map(Box::from),
             fields,
             body,
-            is_reusable: connection.persists(is_http_10) && body != ResponseBody::UntilClose && !is_suspect,
+            is_reusable: connection.persists(is_http_10) && body != RemainingBody::UntilClose && !is_suspect,
             names_websocket: names_websocket && matches!(status, 101 | 426),
         })
     }
@@ -145,7 +145,7 @@ impl ResponseHead {
     }
 }
 
-/// How a client finds the end of a response body.
+/// The framing of a response body on the client's connection.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Delimiter {
     /// The head gives the length, or HTTP/2 marks the end.
@@ -169,7 +169,7 @@ pub(crate) struct ClientResponse<'a> {
 impl ClientResponse<'_> {
     pub(crate) fn delimiter(&self) -> Delimiter {
         match (self.head.body, self.request.version) {
-            (ResponseBody::Length(_), _) | (_, Version::Http2 { .. }) => Delimiter::Implied,
+            (RemainingBody::Length(_), _) | (_, Version::Http2 { .. }) => Delimiter::Implied,
             (_, Version::Http11) => Delimiter::Chunks,
             (_, Version::Http10) => Delimiter::Close,
         }

@@ -10,7 +10,7 @@ use router_core::{
 
 use super::{PinOutcome, RequestTarget, Routed, Routing};
 
-/// What has become of a request's destination while the request waited.
+/// Whether a request's shard is still the right one after the request has waited.
 #[derive(Debug)]
 pub enum Reconsidered {
     Stays,

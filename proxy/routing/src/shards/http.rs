@@ -13,7 +13,7 @@ use std::{io, mem, sync::LazyLock};
 use bytes::BytesMut;
 use futures_util::FutureExt;
 use http::Method;
-use proxy_base::framing::response_body::ResponseBody;
+use proxy_base::framing::body::RemainingBody;
 use proxy_config::Jitsi;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
@@ -97,13 +97,13 @@ pub struct Connection {
     stream: ShardStream,
     head: HeadParser,
     /// The unread part of the last response.
-    body: ResponseBody,
+    body: RemainingBody,
     keeps_alive: bool,
 }
 
 impl Connection {
     pub fn new(stream: ShardStream) -> Self {
-        Self { stream, head: HeadParser::default(), body: ResponseBody::UntilClose, keeps_alive: false }
+        Self { stream, head: HeadParser::default(), body: RemainingBody::UntilClose, keeps_alive: false }
     }
 
     /// Sends a request and reads the response head. The connection must be new or [reusable](Self::is_reusable).
@@ -114,7 +114,7 @@ impl Connection {
 
         let response = self.response().await?;
         if request.method == Method::HEAD {
-            self.body = ResponseBody::Length(0);
+            self.body = RemainingBody::Length(0);
         }
         Ok(response)
     }
@@ -155,7 +155,7 @@ impl Connection {
             part.clear();
             part.reserve(8 * READ_BYTES);
             if self.stream.read_buf(&mut part).await? == 0 {
-                return if self.body == ResponseBody::UntilClose { Ok(content) } else { Err(HttpError::Closed) };
+                return if self.body == RemainingBody::UntilClose { Ok(content) } else { Err(HttpError::Closed) };
             }
         }
     }

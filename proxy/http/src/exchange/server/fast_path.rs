@@ -13,7 +13,7 @@ use tokio::net::TcpStream;
 
 use super::Socket;
 use crate::{
-    http1::response_body::ResponseBody,
+    http1::body::RemainingBody,
     rules::{
         request::ServerRequest,
         response::{ResponseError, ResponseHead},
@@ -27,7 +27,7 @@ pub(super) struct FastPath {
     pub(super) socket: Socket,
     pub(super) unread: BytesMut,
     /// The part of the response body that has not been returned yet.
-    body: ResponseBody,
+    body: RemainingBody,
     has_excess: bool,
 }
 
@@ -35,7 +35,7 @@ impl FastPath {
     pub(super) fn start(mut socket: Socket, request: &ServerRequest<'_>) -> Self {
         socket.unsent().reserve(REQUEST_CAPACITY);
         request.write_http1(socket.unsent());
-        Self { socket, unread: BytesMut::new(), body: ResponseBody::UntilClose, has_excess: false }
+        Self { socket, unread: BytesMut::new(), body: RemainingBody::UntilClose, has_excess: false }
     }
 
     /// Reads once into `unread`. Returns `false` at the end of the stream.
@@ -72,7 +72,7 @@ impl FastPath {
         read_limit: usize,
     ) -> Poll<Result<(Bytes, bool), ResponseError>> {
         if self.unread.is_empty() && !self.body.is_complete() && !ready!(self.poll_read(cx, read_limit))? {
-            let is_whole = self.body == ResponseBody::UntilClose;
+            let is_whole = self.body == RemainingBody::UntilClose;
             return Poll::Ready(if is_whole { Ok((Bytes::new(), true)) } else { Err(ResponseError::Closed) });
         }
 
@@ -87,7 +87,7 @@ impl FastPath {
 
     pub(super) fn plain_body(&mut self) -> Option<(&TcpStream, &mut u64)> {
         match (&self.socket.stream, &mut self.body) {
-            (ShardStream::Plain(tcp), ResponseBody::Length(rest)) if self.unread.is_empty() => Some((tcp, rest)),
+            (ShardStream::Plain(tcp), RemainingBody::Length(rest)) if self.unread.is_empty() => Some((tcp, rest)),
             _ => None,
         }
     }

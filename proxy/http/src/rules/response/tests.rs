@@ -57,17 +57,17 @@ fn client_gets_the_framing_of_its_version() {
 
 #[test]
 fn headers_determine_body_framing_and_connection_reuse() {
-    let chunked = ResponseBody::Chunked(ChunkScanner::for_response());
+    let chunked = RemainingBody::Chunked(ChunkScanner::for_response());
     for (start, body, is_reusable) in [
-        ("1 200 OK\r\nContent-Length: 7", ResponseBody::Length(7), true),
-        ("1 200 OK\r\nContent-Length: 7\r\nConnection: close", ResponseBody::Length(7), false),
+        ("1 200 OK\r\nContent-Length: 7", RemainingBody::Length(7), true),
+        ("1 200 OK\r\nContent-Length: 7\r\nConnection: close", RemainingBody::Length(7), false),
         ("1 200 OK\r\nTransfer-Encoding: Chunked", chunked, true),
         ("1 200 OK\r\nTransfer-Encoding: chunked\r\nContent-Length: 7", chunked, false),
-        ("1 200 OK", ResponseBody::UntilClose, false),
-        ("0 200 OK\r\nContent-Length: 7", ResponseBody::Length(7), false),
-        ("0 200 OK\r\nContent-Length: 7\r\nConnection: keep-alive", ResponseBody::Length(7), true),
-        ("1 204 None", ResponseBody::Length(0), true),
-        ("1 304 Same", ResponseBody::Length(0), true),
+        ("1 200 OK", RemainingBody::UntilClose, false),
+        ("0 200 OK\r\nContent-Length: 7", RemainingBody::Length(7), false),
+        ("0 200 OK\r\nContent-Length: 7\r\nConnection: keep-alive", RemainingBody::Length(7), true),
+        ("1 204 None", RemainingBody::Length(0), true),
+        ("1 304 Same", RemainingBody::Length(0), true),
     ] {
         let head = head(&format!("HTTP/1.{start}\r\n\r\n"));
         assert_eq!((head.body, head.is_reusable), (body, is_reusable), "{start}");

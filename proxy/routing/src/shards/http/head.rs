@@ -1,6 +1,6 @@
 //! Parses the head of a response.
 
-use proxy_base::framing::{chunks::ChunkScanner, response_body::ResponseBody};
+use proxy_base::framing::{body::RemainingBody, chunks::ChunkScanner};
 
 use super::HttpError;
 
@@ -31,14 +31,14 @@ impl ResponseHead {
         !self.is_http_1_0 && !options.any(|option| option.trim().eq_ignore_ascii_case("close"))
     }
 
-    pub(super) fn body(&self) -> ResponseBody {
+    pub(super) fn body(&self) -> RemainingBody {
         if matches!(self.status, 204 | 304) {
-            ResponseBody::Length(0)
+            RemainingBody::Length(0)
         } else if self.header("transfer-encoding").is_some() {
-            ResponseBody::Chunked(ChunkScanner::for_response())
+            RemainingBody::Chunked(ChunkScanner::for_response())
         } else {
             let length = self.header("content-length").and_then(|digits| digits.parse().ok());
-            length.map_or(ResponseBody::UntilClose, ResponseBody::Length)
+            length.map_or(RemainingBody::UntilClose, RemainingBody::Length)
         }
     }
 }

@@ -6,7 +6,7 @@ use super::chunks::{ChunkScanner, MalformedChunk};
 
 /// The remaining part of a body that is being received.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum ResponseBody {
+pub enum RemainingBody {
     /// Number of bytes remaining.
     Length(u64),
     /// The body ends after the last chunk.
@@ -15,7 +15,7 @@ pub enum ResponseBody {
     UntilClose,
 }
 
-impl ResponseBody {
+impl RemainingBody {
     pub fn is_complete(self) -> bool {
         self == Self::Length(0)
     }
@@ -73,7 +73,7 @@ mod tests {
     fn chunked_body_is_decoded_however_it_is_split() {
         let encoded = b"5;a=b\r\nhello\r\n3\r\n\r\n0\r\n0\r\nX-Trailer: t\r\n\r\n";
         for size in 1..=encoded.len() {
-            let (mut body, mut content) = (ResponseBody::Chunked(ChunkScanner::for_request()), Vec::new());
+            let (mut body, mut content) = (RemainingBody::Chunked(ChunkScanner::for_request()), Vec::new());
             for part in encoded.chunks(size) {
                 let mut bytes = BytesMut::from(part);
                 assert_eq!(body.decode(&mut bytes), Ok(part.len()));
