@@ -47,7 +47,7 @@ use arc_swap::ArcSwap;
 use parking_lot::{Mutex, MutexGuard};
 
 pub(crate) use self::outcome::Inserted;
-use self::{calls::Calls, load::ExtraLoads, pages::Pages};
+use self::{calls::CallTable, load::ExtraLoads, pages::Pages};
 pub use self::{
     carried::Carried,
     media_loss::MediaReports,
@@ -133,7 +133,7 @@ pub struct Router {
     rules: ArcSwap<Rules>,
     pages: Pages,
     extra_loads: ExtraLoads,
-    calls: Mutex<Calls>,
+    calls: CallTable,
     /// The latest deadline of any room whose requests wait for a conflict to be resolved, as Unix time in milliseconds.
     /// After this time, lookups need not lock `calls` to check for a conflict.
     contested_until: AtomicU64,
@@ -161,7 +161,7 @@ impl Router {
         let registry = Registry::new(settings.registry).of(ReplicaId(settings.decider.0));
         Self {
             table: Table::new(registry.references()),
-            calls: Mutex::new(Calls::new(registry.tunnels.clone())),
+            calls: CallTable::new(&registry.tunnels),
             contested_until: AtomicU64::new(0),
             set: ArcSwap::default(),
             registry: Mutex::new(registry),

@@ -6,9 +6,14 @@
 use std::{
     collections::{BTreeMap, BTreeSet},
     ops::{RangeBounds, RangeInclusive},
-    sync::atomic::Ordering::Relaxed,
+    sync::{
+        Arc,
+        atomic::{AtomicUsize, Ordering::Relaxed},
+    },
     time::Duration,
 };
+
+use parking_lot::{Mutex, MutexGuard};
 
 use super::{
     Router,
@@ -30,9 +35,47 @@ const REPORT_TTL: Duration = Duration::from_secs(6);
 const BOSH_TTL: Duration = Duration::from_secs(65);
 /// Number of clients above which BOSH responses are not recorded. This bounds the memory during a flood of rooms.
 const MAX_BOSH_CLIENTS: usize = 30_000;
+/// Number of parts with a lock of their own, so that workers rarely wait for each other.
+const PARTS: usize = 16;
 
-/// The calls of all rooms. No other lock may be taken while the lock on this value is held.
-#[derive(Debug, Default)]
+/// The calls of all rooms, divided by room key. No other lock may be taken while a part is locked.
+#[derive(Debug)]
+pub(super) struct CallTable([Mutex<Calls>; PARTS]);
+
+impl CallTable {
+    pub(super) fn new(by_shard: &References) -> Self {
+        let bosh_clients = Arc::default();
+        Self(std::array::from_fn(|_| Mutex::new(Calls::new(by_shard.clone(), Arc::clone(&bosh_clients)))))
+    }
+
+    /// Locks the part that contains a room.
+    pub(super) fn of(&self, key: RoomKey) -> MutexGuard<'_, Calls> {
+        self.0[usize::from(key.group()) % PARTS].lock()
+    }
+
+    /// Locks one part after another.
+    pub(super) fn parts(&self) -> impl Iterator<Item = MutexGuard<'_, Calls>> {
+        self.0.iter().map(Mutex::lock)
+    }
+
+    pub(super) fn expire(&self, now: Timestamp) {
+        self.parts().for_each(|mut calls| calls.expire(now));
+    }
+
+    /// Returns the number of local BOSH clients on each shard.
+    pub(super) fn bosh_clients_by_shard(&self) -> BTreeMap<ShardId, u32> {
+        let mut counts = BTreeMap::new();
+        for calls in self.parts() {
+            for ((_, shard), clients) in &calls.bosh {
+                *counts.entry(*shard).or_default() += count_sessions(clients);
+            }
+        }
+        counts
+    }
+}
+
+/// The calls of some rooms.
+#[derive(Debug)]
 pub(super) struct Calls {
     tunnels: BTreeMap<(RoomKey, ShardId), Tunnels>,
     /// Number of local tunnels to each shard, over all rooms. The counters are shared with the registry.
@@ -41,8 +84,8 @@ pub(super) struct Calls {
     reports: BTreeMap<(RoomKey, ShardId, ReplicaId), Timestamp>,
     /// Expiry times of the local BOSH clients, by the hash of their session ID if it is known.
     bosh: BTreeMap<(RoomKey, ShardId), BTreeMap<Option<u64>, Timestamp>>,
-    /// An upper bound on the number of clients in `bosh`.
-    bosh_clients: usize,
+    /// The number of clients in `bosh`, over all parts.
+    bosh_clients: Arc<AtomicUsize>,
     /// Rooms whose participants are connected but cannot meet, each with the time at which that report expires.
     failed: BTreeMap<(RoomKey, ShardId), Timestamp>,
     /// Rooms whose requests wait for a conflict to be resolved, each with a deadline.
@@ -69,8 +112,17 @@ fn count_sessions(clients: &BTreeMap<Option<u64>, Timestamp>) -> u32 {
 }
 
 impl Calls {
-    pub(super) fn new(by_shard: References) -> Self {
-        Self { by_shard, ..Self::default() }
+    fn new(by_shard: References, bosh_clients: Arc<AtomicUsize>) -> Self {
+        Self {
+            tunnels: BTreeMap::new(),
+            by_shard,
+            reports: BTreeMap::new(),
+            bosh: BTreeMap::new(),
+            bosh_clients,
+            failed: BTreeMap::new(),
+            contested: BTreeMap::new(),
+            displaced: None,
+        }
     }
 
     pub(super) fn add_tunnel(&mut self, key: RoomKey, shard: ShardId, stays_open: bool) {
@@ -96,9 +148,9 @@ impl Calls {
     pub(super) fn add_bosh(&mut self, key: RoomKey, shard: ShardId, session: Option<u64>, until: Timestamp) {
         let is_known = || self.bosh.get(&(key, shard)).is_some_and(|known| known.contains_key(&session));
 
-        if self.bosh_clients < MAX_BOSH_CLIENTS || is_known() {
+        if self.bosh_clients.load(Relaxed) < MAX_BOSH_CLIENTS || is_known() {
             let previous = self.bosh.entry((key, shard)).or_default().insert(session, until);
-            self.bosh_clients += usize::from(previous.is_none());
+            self.bosh_clients.fetch_add(usize::from(previous.is_none()), Relaxed);
         }
     }
 
@@ -139,25 +191,16 @@ impl Calls {
         self.displaced.as_mut().map(|rooms| rooms.insert(key)).is_some()
     }
 
-    pub(super) fn expire(&mut self, now: Timestamp) {
+    fn expire(&mut self, now: Timestamp) {
         self.reports.retain(|_, until| now < *until);
         self.failed.retain(|_, until| now < *until);
         self.contested.retain(|_, until| now < *until);
 
         self.bosh.retain(|_, clients| {
-            clients.retain(|_, until| now < *until);
+            let expired = clients.extract_if(.., |_, until| *until <= now).count();
+            self.bosh_clients.fetch_sub(expired, Relaxed);
             !clients.is_empty()
         });
-        self.bosh_clients = self.bosh.values().map(BTreeMap::len).sum();
-    }
-
-    /// Returns the number of local BOSH clients on each shard.
-    pub(super) fn bosh_clients_by_shard(&self) -> BTreeMap<ShardId, u32> {
-        let mut counts = BTreeMap::new();
-        for ((_, shard), clients) in &self.bosh {
-            *counts.entry(*shard).or_default() += count_sessions(clients);
-        }
-        counts
     }
 
     /// Returns the number of local participants for each room and shard in a range. A room and shard appear twice if
@@ -186,7 +229,7 @@ impl Router {
             self.record_use(shard, now);
         }
 
-        self.calls.lock().add_bosh(key, shard, session, now + BOSH_TTL);
+        self.calls.of(key).add_bosh(key, shard, session, now + BOSH_TTL);
     }
 
     /// Records a failing shard's report that one of its rooms cannot meet. The room's connections then do not count as a
@@ -196,7 +239,7 @@ impl Router {
     pub fn call_failed(&self, key: RoomKey, shard: &Shard, now: Timestamp) -> bool {
         let applies = shard.only_carries_calls() && self.table.read(key, |slot| slot.shard() == shard.id) == Some(true);
         if applies {
-            self.calls.lock().failed.insert((key, shard.id), now + 2 * REPORT_TTL);
+            self.calls.of(key).failed.insert((key, shard.id), now + 2 * REPORT_TTL);
         }
         applies
     }
@@ -204,29 +247,33 @@ impl Router {
     /// Returns whether any room has a tunnel or a recent BOSH request to the shard through this replica.
     #[must_use]
     pub fn has_calls_on(&self, shard: ShardId) -> bool {
-        let calls = self.calls.lock();
-        calls.by_shard.is_referenced(shard) || calls.bosh.keys().any(|(_, at)| *at == shard)
+        self.calls
+            .parts()
+            .any(|calls| calls.by_shard.is_referenced(shard) || calls.bosh.keys().any(|(_, at)| *at == shard))
     }
 
     /// Returns whether the room's requests are waiting until the replicas have agreed on its shard.
     #[must_use]
     pub fn is_contested(&self, key: RoomKey, now: Timestamp) -> bool {
         now.0 < self.contested_until.load(Relaxed)
-            && self.calls.lock().contested.get(&key).is_some_and(|until| now < *until)
+            && self.calls.of(key).contested.get(&key).is_some_and(|until| now < *until)
     }
 
     /// Makes the room's requests wait until [`Self::dismiss_tunnels`] is called, or at most until the given time.
     pub(crate) fn hold_requests(&self, key: RoomKey, until: Timestamp) {
-        self.calls.lock().contested.insert(key, until);
+        self.calls.of(key).contested.insert(key, until);
         self.contested_until.fetch_max(until.0, Relaxed);
     }
 
     /// Records that the room's tunnels to all shards other than `except` are being closed, and lets the requests
     /// proceed that were waiting for the room's conflict to be resolved.
     pub(crate) fn dismiss_tunnels(&self, key: RoomKey, except: Option<ShardId>) {
-        let mut calls = self.calls.lock();
+        let mut calls = self.calls.of(key);
         calls.contested.remove(&key);
-        calls.bosh.extract_if(all_shards(key), |(_, at), _| Some(*at) != except).for_each(drop);
+
+        let dismissed = calls.bosh.extract_if(all_shards(key), |(_, at), _| Some(*at) != except);
+        let dismissed = dismissed.map(|(_, clients)| clients.len()).sum();
+        calls.bosh_clients.fetch_sub(dismissed, Relaxed);
 
         for (_, tunnels) in calls.tunnels.range_mut(all_shards(key)).filter(|((_, at), _)| Some(*at) != except) {
             tunnels.closing += std::mem::take(&mut tunnels.open);
@@ -236,7 +283,7 @@ impl Router {
     /// Returns and clears the set of rooms that have a new tunnel to a shard other than the pinned one. Until this
     /// method has been called once, the router assumes that there is no cluster, and rejects such tunnels instead.
     pub(crate) fn take_displaced(&self) -> BTreeSet<RoomKey> {
-        self.calls.lock().displaced.replace(BTreeSet::new()).unwrap_or_default()
+        self.calls.parts().filter_map(|mut calls| calls.displaced.replace(BTreeSet::new())).flatten().collect()
     }
 
     /// Returns the number of the room's local participants on each working shard.
@@ -244,7 +291,7 @@ impl Router {
         let set = self.set.load();
 
         let mut counts = BTreeMap::new();
-        for ((_, shard), count) in self.calls.lock().participants(all_shards(key)) {
+        for ((_, shard), count) in self.calls.of(key).participants(all_shards(key)) {
             *counts.entry(shard).or_default() += count;
         }
         counts.into_iter().filter(|(shard, _)| set.get(*shard).is_some_and(|shard| shard.is_working)).collect()
@@ -257,11 +304,11 @@ impl Router {
             return Vec::new();
         }
 
-        let rooms: Vec<_> = {
-            let calls = self.calls.lock();
+        let mut rooms = BTreeSet::new();
+        for calls in self.calls.parts() {
             let all = calls.participants(..).map(|(room, _)| room);
-            all.filter(|(_, shard)| set.get(*shard).is_some_and(Shard::needs_call_reports)).collect()
-        };
+            rooms.extend(all.filter(|(_, shard)| set.get(*shard).is_some_and(Shard::needs_call_reports)));
+        }
 
         let with_epoch =
             |(key, shard)| self.table.read(key, |slot| (slot.shard() == shard).then(|| (key, slot.epoch())))?;
@@ -270,7 +317,7 @@ impl Router {
 
     /// Records a call that another replica carries.
     pub(crate) fn record_call(&self, key: RoomKey, shard: ShardId, from: ReplicaId, now: Timestamp) {
-        self.calls.lock().add_report(key, shard, from, now + REPORT_TTL);
+        self.calls.of(key).add_report(key, shard, from, now + REPORT_TTL);
 
         if let Some(shard) = self.set.load().get(shard) {
             self.record_use(shard, now);
@@ -279,7 +326,7 @@ impl Router {
 
     /// Counts a local call without a tunnel for as long as the other replicas would. Its client resumes within 3 s.
     pub(super) fn expect_tunnel(&self, key: RoomKey, shard: ShardId, now: Timestamp) {
-        let mut calls = self.calls.lock();
+        let mut calls = self.calls.of(key);
         if !calls.failed.contains_key(&(key, shard)) {
             calls.add_report(key, shard, ReplicaId(self.decider.0), now + REPORT_TTL);
         }
@@ -294,13 +341,15 @@ impl Router {
 
     /// Discards the calls that the replica `from` has reported on `shards`, which have stopped working for it.
     pub(crate) fn retract_calls(&self, from: ReplicaId, shards: &BTreeSet<ShardId>) {
-        self.calls.lock().reports.retain(|(_, shard, by), _| *by != from || !shards.contains(shard));
+        for mut calls in self.calls.parts() {
+            calls.reports.retain(|(_, shard, by), _| *by != from || !shards.contains(shard));
+        }
     }
 
     /// Returns whether the room has a call on `shard` through any replica. A call counts only if the shard works for
     /// the replica that carries the call.
     pub(super) fn has_call(&self, key: RoomKey, shard: &Shard, now: Timestamp) -> bool {
-        let calls = self.calls.lock();
+        let calls = self.calls.of(key);
         let is_local = calls.participants((key, shard.id)..=(key, shard.id)).next().is_some();
         let mut reports = calls.reports.range((key, shard.id, ReplicaId(0))..=(key, shard.id, ReplicaId(u64::MAX)));
 

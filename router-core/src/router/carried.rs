@@ -66,7 +66,7 @@ impl Router {
 
         let set = set.load();
         let mut uses = pages.export();
-        uses.extend(calls.lock().export(&set));
+        uses.extend(calls.parts().flat_map(|calls| calls.export(&set)));
 
         for (room, shard, usage, time) in uses {
             let Some(shard) = set.name(shard) else { continue };
@@ -94,8 +94,8 @@ impl Router {
                     let Some(shard) = set.by_name(shard.as_str()) else { continue };
                     match usage {
                         Usage::Page => _ = self.pages.put(room, shard.id, convert(time)),
-                        Usage::Bosh(session) => self.calls.lock().add_bosh(room, shard.id, session, convert(time)),
-                        Usage::Call(replica) => self.calls.lock().add_report(room, shard.id, replica, convert(time)),
+                        Usage::Bosh(session) => self.calls.of(room).add_bosh(room, shard.id, session, convert(time)),
+                        Usage::Call(replica) => self.calls.of(room).add_report(room, shard.id, replica, convert(time)),
                         Usage::Tunnel => self.expect_tunnel(room, shard.id, now),
                     }
                 }

@@ -63,7 +63,7 @@ impl Router {
             is_recent
         });
 
-        let bosh = self.calls.lock().bosh_clients_by_shard();
+        let bosh = self.calls.bosh_clients_by_shard();
         for shard in self.set.load().iter() {
             let participants = tunnels(shard).saturating_add(bosh.get(&shard.id).copied().unwrap_or(0));
             let minimum = self.table.rooms_on(shard.id).saturating_mul(ROOM_LOAD);

@@ -33,7 +33,7 @@ impl Router {
         entry.tunnel_opened(now);
 
         let is_automatic = entry.slot().is_some_and(|slot| !slot.is_ended() && slot.decider().is_automatic());
-        let mut calls = self.calls.lock();
+        let mut calls = self.calls.of(key);
         let stays_open = on_shard || is_automatic && calls.report_displaced(key);
         calls.add_tunnel(key, shard, stays_open);
         stays_open
@@ -45,7 +45,7 @@ impl Router {
     pub fn tunnel_closed(&self, key: RoomKey, shard: ShardId, now: Timestamp) {
         let mut entry = self.table.lock_slot(key);
         entry.tunnel_closed(now);
-        self.calls.lock().remove_tunnel(key, shard);
+        self.calls.of(key).remove_tunnel(key, shard);
         if self.set.load().get(shard).is_some_and(Shard::only_carries_calls) {
             self.expect_tunnel(key, shard, now);
         }
@@ -145,7 +145,7 @@ impl Router {
 
     /// Removes expired pins and returns their number.
     pub fn expire(&self, now: Timestamp) -> usize {
-        self.calls.lock().expire(now);
+        self.calls.expire(now);
         self.table.sweep(now, self.ttl(), Ended::Expendable).removed
     }
 
@@ -153,7 +153,7 @@ impl Router {
     /// because scanning a million pins at once would delay requests.
     pub fn expire_group(&self, group: u8, now: Timestamp) -> usize {
         if group == 0 {
-            self.calls.lock().expire(now);
+            self.calls.expire(now);
         }
         self.table.sweep_group(group, now, self.ttl(), Ended::Expendable).removed
     }

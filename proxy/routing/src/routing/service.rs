@@ -9,6 +9,7 @@ use std::{
     time::{Duration, Instant},
 };
 
+use arc_swap::ArcSwap;
 use http::{HeaderName, HeaderValue};
 use parking_lot::Mutex;
 use proxy_config::{Backend, Forwarding, MAX_SHARD_ADDRESSES, Peer, shard_tls::ClientTls, trust_store::TrustStore};
@@ -40,7 +41,7 @@ pub struct Service {
     pub response_headers: Vec<(HeaderName, HeaderValue)>,
     servers: Vec<Server>,
     /// Time of the last failed connection attempt for each address that has failed recently.
-    failures: Mutex<HashMap<SocketAddr, Instant>>,
+    failures: ArcSwap<HashMap<SocketAddr, Instant>>,
 }
 
 #[derive(Debug)]
@@ -95,7 +96,7 @@ impl Service {
             forwarding: Forwarding::default(),
             response_headers: Vec::new(),
             servers: backend.servers.iter().map(server).collect(),
-            failures: Mutex::default(),
+            failures: ArcSwap::default(),
         })
     }
 
@@ -132,7 +133,7 @@ impl Service {
 
             for address in addresses.into_iter().filter(|address| !tried.contains(address)) {
                 let has_no_recent_failure =
-                    self.failures.lock().get(&address).is_none_or(|failed| failed.elapsed() >= FAILURE_MEMORY);
+                    self.failures.load().get(&address).is_none_or(|failed| failed.elapsed() >= FAILURE_MEMORY);
                 if has_no_recent_failure {
                     return Some(address);
                 }
@@ -144,9 +145,12 @@ impl Service {
 
     /// Records that a connection attempt has failed.
     pub fn record_failure(&self, address: SocketAddr) {
-        let mut failures = self.failures.lock();
-        failures.retain(|_, failed| failed.elapsed() < FAILURE_MEMORY);
-        failures.insert(address, Instant::now());
+        self.failures.rcu(|failures| {
+            let mut failures = HashMap::clone(failures);
+            failures.retain(|_, failed| failed.elapsed() < FAILURE_MEMORY);
+            failures.insert(address, Instant::now());
+            failures
+        });
     }
 }
 

@@ -112,7 +112,7 @@ fn calls_without_a_local_tunnel_count_for_as_long_as_without_an_upgrade() {
         for _ in 0..70 {
             for fixture in [&mut old, &mut new] {
                 fixture.now = fixture.now + Duration::from_secs(1);
-                fixture.router.calls.lock().expire(fixture.now);
+                fixture.router.calls.expire(fixture.now);
             }
             assert_eq!(has_call(&new), has_call(&old), "BOSH: {is_bosh}");
         }
