@@ -291,7 +291,7 @@ end
 local function count_followers(flag)
     local count = 0;
     for _, follower in pairs(followers) do
-        if follower[flag] and now() - follower.polled_at < POLL_TIMEOUT + 1 then count = count + 1; end
+        if follower[flag] and uptime() - follower.seen <= SILENCE_TIMEOUT then count = count + 1; end
     end
     return count;
 end
@@ -336,7 +336,6 @@ local function handle_poll(body, supported)
     local previous = followers[request.follower] or {};
     followers[request.follower] = {
         seen = uptime(),
-        polled_at = now(),
         poll = poll,
         is_active = request.active,
         wants_health = request.health,

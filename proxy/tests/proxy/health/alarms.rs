@@ -163,7 +163,8 @@ async fn outage_alarms_until_it_ends(site: &mut Site, outage: Outage, prometheus
     prometheus.until(alert, &firing).await;
     until_status(site.cluster.proxy(0), code, text).await;
     assert_eq!(site.url_status().await, url, "{outage:?}");
-    assert!(site.mail().await.contains(text), "{outage:?}");
+    let mail = site.mail().await;
+    assert!(mail.contains(text), "{outage:?}: {mail}");
     assert_eq!(site.mail().await, "", "{outage:?}");
     assert!(!prometheus.series(&firing).await.unwrap().is_empty(), "{outage:?}");
 
