@@ -31,9 +31,13 @@ pub(super) async fn run(
     let started = Instant::now();
     let deadline = started + wait.unwrap_or_default();
     let mut has_explained = false;
+    let mut refresh = true;
 
     let status = loop {
-        let result = client.get("/v1/status?refresh=true").await;
+        let result = client.get(if refresh { "/v1/status?refresh=true" } else { "/v1/status" }).await;
+        // Another refresh would supersede the one in progress, so a slow check would never be up to date.
+        refresh = !result.as_ref().is_ok_and(is_check_overdue);
+
         let may_improve = match &result {
             Ok(status) => exit_code(status) != 0 || is_pending(status),
             Err(error) => matches!(error, CtlError::Unreachable { .. }),
@@ -76,6 +80,10 @@ fn exit_code(status: &Value) -> u8 {
 
 fn is_pending(status: &Value) -> bool {
     list(status, "findings").any(|finding| finding["pending"] == true)
+}
+
+fn is_check_overdue(status: &Value) -> bool {
+    list(status, "findings").any(|finding| finding["kind"] == "slow" && finding["pending"] == true)
 }
 
 /// Colours for the output. They only repeat what the text says.

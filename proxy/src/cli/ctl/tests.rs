@@ -237,6 +237,16 @@ fn drain_waits_until_the_shard_is_known_to_be_empty() {
 
 // Uses real sockets.
 #[test]
+fn status_lets_an_overdue_check_finish_before_it_requests_another() {
+    let pending = |kind: &str| (200, json!({"findings": [{"kind": kind, "pending": true}]}));
+    let (address, requests) = port([pending("slow"), pending("media"), (200, json!({"findings": []}))]);
+
+    assert!(ctl(&address, &["--json", "status", "--wait"]).0);
+    assert_eq!(requests.join().unwrap().map(|head| head.contains("refresh=true")), [true, false, true]);
+}
+
+// Uses real sockets.
+#[test]
 fn move_takes_a_url_and_says_if_the_room_had_no_meeting() {
     for (outcome, expected) in
         [("moved", ""), ("made", "note: no meeting was moved, because the room \"acme/typo\" was not in use\n")]

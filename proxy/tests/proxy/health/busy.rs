@@ -69,7 +69,8 @@ async fn slow_prosody_keeps_its_rooms_and_gets_new_ones_only_if_all_are_slow() {
 
         shards.0.set_fault("");
         shards.1.set_fault("");
-        assert_eq!(run(&proxy, "ctl status --wait").await.0, 0);
+        let (code, status) = run(&proxy, "ctl status --wait").await;
+        assert_eq!(code, 0, "{status}");
     };
 
     // With the second check, only the meeting check notices the delay.
