@@ -660,7 +660,7 @@ apiVersion: apps/v1
 kind: Deployment
 metadata:
   annotations:
-    apps.jit.si/signalling-revision: 5af331a49203b0f7-6db92a5d4c86b5e9
+    apps.jit.si/signalling-revision: 5af331a49203b0f7-bb01da6d007d8d18
   labels:
     app.kubernetes.io/component: jicofo
     app.kubernetes.io/instance: jitsi-sample-0
@@ -700,7 +700,7 @@ spec:
         app.kubernetes.io/part-of: jitsi
         apps.jit.si/jitsi: jitsi-sample
         apps.jit.si/shard: jitsi-sample-0
-        apps.jit.si/signalling: 5af331a49203b0f7-6db92a5d4c86b5e9
+        apps.jit.si/signalling: 5af331a49203b0f7-bb01da6d007d8d18
     spec:
       affinity:
         podAffinity:
@@ -720,7 +720,7 @@ spec:
                 - key: apps.jit.si/signalling
                   operator: In
                   values:
-                  - 5af331a49203b0f7-6db92a5d4c86b5e9
+                  - 5af331a49203b0f7-bb01da6d007d8d18
               topologyKey: kubernetes.io/hostname
             weight: 100
         podAntiAffinity:
@@ -769,7 +769,7 @@ spec:
                 - key: apps.jit.si/signalling
                   operator: In
                   values:
-                  - 5af331a49203b0f7-6db92a5d4c86b5e9
+                  - 5af331a49203b0f7-bb01da6d007d8d18
               topologyKey: kubernetes.io/hostname
             weight: 10
           - podAffinityTerm:
@@ -786,7 +786,7 @@ spec:
                 - key: apps.jit.si/signalling
                   operator: In
                   values:
-                  - 5af331a49203b0f7-6db92a5d4c86b5e9
+                  - 5af331a49203b0f7-bb01da6d007d8d18
               topologyKey: topology.kubernetes.io/zone
             weight: 5
       automountServiceAccountToken: false
@@ -921,7 +921,7 @@ spec:
         app.kubernetes.io/part-of: jitsi
         apps.jit.si/jitsi: jitsi-sample
         apps.jit.si/shard: jitsi-sample-0
-        apps.jit.si/signalling: 5af331a49203b0f7-6db92a5d4c86b5e9
+        apps.jit.si/signalling: 5af331a49203b0f7-bb01da6d007d8d18
     spec:
       affinity:
         podAffinity:
@@ -941,7 +941,7 @@ spec:
                 - key: apps.jit.si/signalling
                   operator: In
                   values:
-                  - 5af331a49203b0f7-6db92a5d4c86b5e9
+                  - 5af331a49203b0f7-bb01da6d007d8d18
               topologyKey: kubernetes.io/hostname
             weight: 100
         podAntiAffinity:
@@ -990,7 +990,7 @@ spec:
                 - key: apps.jit.si/signalling
                   operator: In
                   values:
-                  - 5af331a49203b0f7-6db92a5d4c86b5e9
+                  - 5af331a49203b0f7-bb01da6d007d8d18
               topologyKey: kubernetes.io/hostname
             weight: 10
           - podAffinityTerm:
@@ -1007,7 +1007,7 @@ spec:
                 - key: apps.jit.si/signalling
                   operator: In
                   values:
-                  - 5af331a49203b0f7-6db92a5d4c86b5e9
+                  - 5af331a49203b0f7-bb01da6d007d8d18
               topologyKey: topology.kubernetes.io/zone
             weight: 5
       automountServiceAccountToken: false
@@ -3461,7 +3461,7 @@ spec:
             - key: apps.jit.si/signalling
               operator: In
               values:
-              - 5af331a49203b0f7-6db92a5d4c86b5e9
+              - 5af331a49203b0f7-bb01da6d007d8d18
           topologyKey: kubernetes.io/hostname
         weight: 20
     podAntiAffinity:
@@ -3706,7 +3706,7 @@ spec:
             - key: apps.jit.si/signalling
               operator: In
               values:
-              - 5af331a49203b0f7-6db92a5d4c86b5e9
+              - 5af331a49203b0f7-bb01da6d007d8d18
           topologyKey: kubernetes.io/hostname
         weight: 20
     podAntiAffinity:
@@ -4363,7 +4363,7 @@ apiVersion: apps/v1
 kind: StatefulSet
 metadata:
   annotations:
-    apps.jit.si/signalling-revision: 5af331a49203b0f7-6db92a5d4c86b5e9
+    apps.jit.si/signalling-revision: 5af331a49203b0f7-bb01da6d007d8d18
   labels:
     app.kubernetes.io/component: prosody
     app.kubernetes.io/instance: jitsi-sample-0
@@ -4392,7 +4392,7 @@ spec:
     metadata:
       annotations:
         apps.jit.si/env-checksum: 29b749e20ec657bb
-        apps.jit.si/module-checksum: 45acf81b38cafb65
+        apps.jit.si/module-checksum: b0b90edd4bce8c71
         cluster-autoscaler.kubernetes.io/safe-to-evict: "false"
         karpenter.sh/do-not-disrupt: "true"
       labels:
@@ -4403,7 +4403,7 @@ spec:
         app.kubernetes.io/part-of: jitsi
         apps.jit.si/jitsi: jitsi-sample
         apps.jit.si/shard: jitsi-sample-0
-        apps.jit.si/signalling: 5af331a49203b0f7-6db92a5d4c86b5e9
+        apps.jit.si/signalling: 5af331a49203b0f7-bb01da6d007d8d18
     spec:
       affinity:
         podAffinity:
@@ -4423,7 +4423,7 @@ spec:
                 - key: apps.jit.si/signalling
                   operator: In
                   values:
-                  - 5af331a49203b0f7-6db92a5d4c86b5e9
+                  - 5af331a49203b0f7-bb01da6d007d8d18
               topologyKey: kubernetes.io/hostname
             weight: 100
         podAntiAffinity:
@@ -4472,7 +4472,7 @@ spec:
                 - key: apps.jit.si/signalling
                   operator: In
                   values:
-                  - 5af331a49203b0f7-6db92a5d4c86b5e9
+                  - 5af331a49203b0f7-bb01da6d007d8d18
               topologyKey: kubernetes.io/hostname
             weight: 10
           - podAffinityTerm:
@@ -4489,7 +4489,7 @@ spec:
                 - key: apps.jit.si/signalling
                   operator: In
                   values:
-                  - 5af331a49203b0f7-6db92a5d4c86b5e9
+                  - 5af331a49203b0f7-bb01da6d007d8d18
               topologyKey: topology.kubernetes.io/zone
             weight: 5
       automountServiceAccountToken: false
