@@ -110,7 +110,7 @@ check: check-files test-unit ## Check formatting, files, Clippy lints, API docs 
 check-format:
 	@.ci/test/stage formatting $(CARGO) fmt --all --check
 
-check-files: build-tools check-format ## Check formatting, and run the checks that only read files, such as links and layers
+check-files: build-tools check-format ## Check formatting, and run the checks that only read files, such as links
 	@.ci/test/stage 'file checks' $(CARGO) test --quiet --package repository-checks
 
 test-build: build-tools

@@ -4,7 +4,6 @@
 mod cited_tests;
 mod deploy;
 mod fields;
-mod layers;
 mod pages;
 mod releases;
 
