@@ -238,17 +238,14 @@ bench: build-tools bench-tools ## Compare both builds with HAProxy and write tar
 	$(VERSUS) --json target/report/versus.json --markdown target/report/versus.md || failed=$$?; \
 	$(LOADTEST) report target/report/*.json --out target/report/index.html && exit $$failed
 
-bench-all: bench ## Like bench, followed by the benchmarks of joining, abuse, media, many shards and failures (30 minutes more)
+bench-all: bench ## Like bench, followed by the benchmarks of joining, abuse, media and many shards (30 minutes more)
 	$(CARGO) run --quiet --release --package router-core --example decision_time
 	@ulimit -n "$$(ulimit -Hn)"; failed=0; \
 	$(LOADTEST) join || failed=$$?; \
 	$(LOADTEST) abuse --haproxy "$${HAPROXY:-/usr/sbin/haproxy}" --markdown target/report/abuse.md || failed=$$?; \
 	$(LOADTEST) versus nginx || failed=$$?; \
 	$(LOADTEST) shards || failed=$$?; \
-	$(LOADTEST) chaos roompin --json target/report/chaos-roompin.json || failed=$$?; \
-	$(LOADTEST) chaos haproxy --json target/report/chaos-haproxy.json || echo 'HAProxy violated invariants: see the report'; \
-	$(LOADTEST) report target/report/*.json --out target/report/index.html && \
-	echo "The full report is in target/report/index.html" && exit $$failed
+	exit $$failed
 
 pgo: build-tools ## Build target/pgo/roompin-proxy with profile-guided optimisation
 	.ci/pgo

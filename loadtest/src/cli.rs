@@ -1,6 +1,5 @@
 //! Command line parsing, dispatch and exit codes.
 
-mod chaos;
 mod load;
 
 use std::{
@@ -14,18 +13,18 @@ use std::{
     time::Duration,
 };
 
+use anyhow::Context;
 use clap::{Args, Parser, Subcommand};
 use futures_util::future::select_all;
 
 use crate::{
-    chaos::random,
     conferences::{ConferencePlan, conferences},
     demo,
     jitsi::{bridge, jicofo},
     launch::Network,
-    load::{RequestPlan, TunnelPlan},
+    load::RequestPlan,
     measure::{abuse, idle, join, page, soak},
-    report::Results,
+    random_proxy, report,
     result::Outcome,
     runtime::{Interrupted, Usage, duration, many_threads, one_thread},
     stub::{StubOptions, StubShard},
@@ -51,16 +50,12 @@ enum Command {
         #[arg(long, value_name = "FILE")]
         markdown: Option<PathBuf>,
     },
-    /// Run conferences while replicas and shards fail, and report invariant violations
-    Chaos(chaos::ChaosArgs),
     /// Run simulated meetings locally, and show what a killed shard or proxy costs their participants
     Demo(demo::Options),
     /// Run a stub shard that serves pages, BOSH and a WebSocket echo, and names itself in each response
     Stub(StubArgs),
     /// Join rooms with simulated participants, and check that each room stays on one shard
     Conferences(MeasureArgs<ConferencePlan>),
-    /// Measure round trips through WebSocket tunnels, or the memory use of idle tunnels
-    Tunnels(MeasureArgs<TunnelPlan>),
     /// Measure sticky requests over keep-alive connections
     Requests(MeasureArgs<RequestPlan>),
     /// Measure memory, startup time and claim latency while a replica joins a cluster with a million pins
@@ -76,9 +71,9 @@ enum Command {
     /// Benchmark Roompin against another proxy on this machine
     #[command(subcommand)]
     Versus(Competitor),
-    /// Generate an HTML report from the results of `versus` and `chaos`
+    /// Generate an HTML report from the results of `versus haproxy`
     Report {
-        /// Files written by `versus haproxy --json` and `chaos --json`
+        /// Files written by `versus haproxy --json`
         #[arg(value_name = "FILE", required = true)]
         files: Vec<PathBuf>,
         /// Output file
@@ -94,7 +89,7 @@ enum Command {
     /// Keep a core half busy (started by `versus`)
     #[command(hide = true)]
     Hold,
-    /// Run a proxy that picks shards at random (started by `chaos random`)
+    /// Run a proxy that picks shards at random (started by tests)
     #[command(hide = true)]
     RandomProxy {
         #[arg(hide = true)]
@@ -179,12 +174,11 @@ impl Command {
         match self {
             Self::Abuse { what, markdown } => {
                 // The runtime's threads inherit the namespace, so it comes first.
-                let network = Network::open(true);
+                let network = Network::open();
                 let run = run_interruptible(abuse::run(&what.options, &network))?;
                 markdown.map_or(Ok(()), |file| write(&file, &run.markdown()))?;
                 print_result(what.json, &run)
             }
-            Self::Chaos(args) => args.run(),
             Self::Demo(options) => {
                 let interrupted = async { demo::run(&options, interruption()?).await };
                 let verdict = many_threads()?.block_on(interrupted)?;
@@ -201,16 +195,6 @@ impl Command {
                 let rooms = Some(options.rooms as u64);
                 let run = load::run_with_progress(json, rooms, async |watch| conferences(&options, &watch).await)?;
                 Ok(options.passed(&run))
-            }
-            Self::Tunnels(MeasureArgs { options, json }) if options.idle => {
-                load::run_with_progress(json, None, async |watch| crate::load::idle(&options, &watch).await)?;
-                Ok(true)
-            }
-            Self::Tunnels(MeasureArgs { options, json }) => {
-                let total = options.pace.total();
-                let run =
-                    load::run_with_progress(json, total, async |watch| crate::load::tunnels(&options, &watch).await)?;
-                Ok(run.passed())
             }
             Self::Requests(MeasureArgs { options, json }) => {
                 let total = options.pace.total();
@@ -242,17 +226,14 @@ impl Command {
                 print_result(what.json, &run_interruptible(versus::nginx::run(&what.options))?)
             }
             Self::Report { files, out } => {
-                let mut results = Results::default();
-                for file in files {
-                    let read = fs::read_to_string(&file).map_err(anyhow::Error::from);
-                    let read = read.and_then(|text| results.read(&text));
-                    read.map_err(|error| error.context(file.display().to_string()))?;
-                }
-                write(&out, &results.page())?;
+                let runs = files.iter().map(|file| report::read(file).with_context(|| file.display().to_string()));
+                write(&out, &report::page(&runs.collect::<Result<Vec<_>, _>>()?))?;
                 Ok(true)
             }
             Self::Hold => Ok(versus::hold().map(|()| true)?),
-            Self::RandomProxy { config, .. } => Ok(many_threads()?.block_on(random::serve(&config)).map(|()| true)?),
+            Self::RandomProxy { config, .. } => {
+                Ok(many_threads()?.block_on(random_proxy::serve(&config)).map(|()| true)?)
+            }
         }
     }
 }

@@ -28,7 +28,6 @@ pub(crate) use coturn::Coturn;
 pub(crate) use metrics::{Metrics, label};
 pub(crate) use network::{Host, Network, loopback_hosts};
 pub(crate) use ports::pick as reserve_port;
-pub(crate) use reconfigure::set_state;
 use serde_json::Value;
 pub(crate) use stubs::{stub_process, stub_processes, stub_processes_at, stubs};
 use tempfile::TempDir;
@@ -63,8 +62,6 @@ pub(crate) enum ShardState {
     Ready,
     /// Keeps its rooms but gets no new ones.
     Draining,
-    /// Gets no traffic.
-    Down,
 }
 
 /// A shard's entry in the proxy configuration.
@@ -91,7 +88,6 @@ impl Shard {
         match self.state {
             ShardState::Ready => "ready",
             ShardState::Draining => "draining",
-            ShardState::Down => "down",
         }
     }
 }
@@ -104,8 +100,6 @@ pub(crate) enum Proxy {
     Haproxy(PathBuf, &'static str),
     /// nginx, with a template such as [`NGINX_PROXY`].
     Nginx(PathBuf, &'static str),
-    /// A deliberately broken proxy that reads Roompin's configuration.
-    Random,
 }
 
 /// The shared configuration of a set of replicas.
@@ -193,15 +187,12 @@ impl Fleet {
     pub(crate) fn start(&self, number: usize) -> anyhow::Result<Replica> {
         let (host, name) = (self.hosts[number - 1].clone(), Self::name(number));
         let config = self.configure(number)?;
-        let mut command = match &self.proxy {
-            Proxy::Roompin(binary) | Proxy::Haproxy(binary, _) | Proxy::Nginx(binary, _) => self.command(binary),
-            Proxy::Random => self.command(&env::current_exe()?),
-        };
+        let (Proxy::Roompin(binary) | Proxy::Haproxy(binary, _) | Proxy::Nginx(binary, _)) = &self.proxy;
+        let mut command = self.command(binary);
         match &self.proxy {
             Proxy::Roompin(_) => command.args(["run", "--config"]),
             Proxy::Haproxy(..) => command.args(["-db", "-L", &name, "-f"]),
             Proxy::Nginx(..) => command.args(["-e", "stderr", "-p"]).arg(self.dir.path()).arg("-c"),
-            Proxy::Random => command.args(["random-proxy", "run", "--config"]),
         };
         command.arg(&config).envs(self.environment.iter().copied());
         let runtime = Handle::current();
@@ -213,7 +204,7 @@ impl Fleet {
             Proxy::Haproxy(..) | Proxy::Nginx(..) => {
                 format!("http://{}{}", host.serve, haproxy::READY_PATH)
             }
-            Proxy::Roompin(_) | Proxy::Random => format!("http://{}/readyz", host.admin),
+            Proxy::Roompin(_) => format!("http://{}/readyz", host.admin),
         };
         let token = fs::read_to_string(self.dir.path().join("token"))?;
         let headers = [(reqwest::header::AUTHORIZATION, format!("Bearer {}", token.trim()).parse()?)];

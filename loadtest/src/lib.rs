@@ -3,10 +3,9 @@
 //! It reaches proxies only over the network, and connects only to addresses that it was given or to servers that it
 //! started.
 
-pub mod chaos;
 pub mod cli;
 mod conferences;
-mod crowd;
+pub mod crowd;
 mod demo;
 mod frame;
 pub mod haproxy;
@@ -17,10 +16,11 @@ pub mod load;
 pub mod machine;
 mod measure;
 pub mod netns;
-mod observer;
+pub mod observer;
 mod participant;
 mod process;
 mod progress;
+mod random_proxy;
 mod report;
 pub mod result;
 mod runtime;

@@ -35,6 +35,7 @@ use pool::{Pool, PoolEvent};
 use rand::{RngExt, SeedableRng, rngs::StdRng};
 use rustls::client::Resumption;
 pub(crate) use tasks::IdlePlan;
+use tasks::WARM_CONNECTIONS;
 pub(crate) use watch::{Watch, on_thread};
 
 pub use crate::process::cpu_time;
@@ -51,6 +52,8 @@ use crate::{
 pub const TIMEOUT: Duration = Duration::from_secs(5);
 /// Maximum duration of a run.
 const MAX_DURATION: Duration = Duration::from_secs(24 * 3_600);
+/// Number of connections that are established concurrently.
+const CONCURRENT_CONNECTS: usize = 64;
 /// File descriptors reserved for other uses: standard streams, the runtime, and stubs in tests.
 const SPARE_FILES: usize = 64;
 /// A tunnel has four sockets if client, proxy and shard run on one machine, and two of them belong to the proxy.
@@ -76,7 +79,7 @@ pub(crate) async fn tunnels(plan: &TunnelPlan, watch: &Arc<Watch>) -> anyhow::Re
     let plan = plan.clone();
     on_thread("tunnels", watch, move |watch| {
         let (mut pool, mode, begun) = (tunnel_pool(&plan)?, plan.pace.mode(plan.tunnels), Instant::now());
-        pool.open(plan.tunnels, plan.opening, watch)?;
+        pool.open(plan.tunnels, CONCURRENT_CONNECTS, watch)?;
         let (opening, opened) = (begun.elapsed().as_secs_f64(), pool.open_count());
         let mut pacer = Pacer::new(mode, Instant::now(), &plan.pace);
         let end = drive(&mut pool, &mut pacer, &mut Placements::new(1), || Some(0), watch)?;
@@ -128,7 +131,7 @@ pub(crate) async fn requests(plan: &RequestPlan, watch: &Arc<Watch>) -> anyhow::
         });
         let (mut pool, mut placements) =
             (Pool::new(plan.target, plan.pace.timeout, tls, None, request)?, Placements::new(plan.rooms));
-        pool.open(plan.connections, 64, watch)?;
+        pool.open(plan.connections, CONCURRENT_CONNECTS, watch)?;
         let (mode, mut rooms) = (plan.pace.mode(plan.connections), 0..plan.rooms);
         if !plan.new_rooms {
             // Request each room once to pin it. Races between first requests are tested by `conferences`, not here.
@@ -144,12 +147,11 @@ pub(crate) async fn requests(plan: &RequestPlan, watch: &Arc<Watch>) -> anyhow::
     .await
 }
 
-/// Measures the memory that idle tunnels use in the proxy process. Fails if any tunnel breaks, because the average per
-/// tunnel would be wrong.
-pub(crate) async fn idle(plan: &TunnelPlan, watch: &Arc<Watch>) -> anyhow::Result<IdleRun> {
-    check_tunnels(plan, plan.tunnels.saturating_add(plan.warm))?;
-    check_time(plan.settle)?;
-    let (plan, pid) = (plan.clone(), plan.pid.unwrap_or_default());
+/// Measures the memory that idle tunnels use in the process `pid`, each time after waiting for `settle`. Fails if any
+/// tunnel breaks, because the average per tunnel would be wrong.
+pub(crate) async fn idle(plan: &TunnelPlan, pid: u32, settle: Duration, watch: &Arc<Watch>) -> anyhow::Result<IdleRun> {
+    check_tunnels(plan, plan.tunnels.saturating_add(WARM_CONNECTIONS))?;
+    let plan = plan.clone();
     on_thread("idle", watch, move |watch| {
         let sample = || {
             let resident = memory_kib(pid, "VmRSS").with_context(|| format!("process {pid}"))?;
@@ -159,14 +161,14 @@ pub(crate) async fn idle(plan: &TunnelPlan, watch: &Arc<Watch>) -> anyhow::Resul
         let mut pool = tunnel_pool(&plan)?;
         let mut add = |count: usize| {
             let begun = Instant::now();
-            pool.open(count, plan.opening, watch)?;
+            pool.open(count, CONCURRENT_CONNECTS, watch)?;
             let took = begun.elapsed();
             // Send one message per tunnel first, because real idle tunnels have carried traffic before.
             let (mut all, mode) = (0..pool.open_count(), Mode::ClosedLoop { in_flight: 64 });
             let mut first_message_pacer =
                 Pacer::new(mode, Instant::now(), &Pace::new(None, MAX_DURATION, MAX_DURATION));
             drive(&mut pool, &mut first_message_pacer, &mut Placements::new(1), || all.next().map(|_| 0), watch)?;
-            let settled_at = Instant::now() + plan.settle;
+            let settled_at = Instant::now() + settle;
             while Instant::now() < settled_at && !watch.stopped() {
                 pool.poll(settled_at, &mut Vec::new())?;
             }
@@ -175,7 +177,7 @@ pub(crate) async fn idle(plan: &TunnelPlan, watch: &Arc<Watch>) -> anyhow::Resul
             }
             if pool.errors > 0 { Err(pool.failed()) } else { Ok((sample()?, took)) }
         };
-        let (before, kernel_before) = if plan.warm > 0 { add(plan.warm)?.0 } else { sample()? };
+        let (before, kernel_before) = add(WARM_CONNECTIONS)?.0;
         let ((after, kernel_after), took) = add(plan.tunnels)?;
         let kernel_growth = kernel_after.saturating_sub(kernel_before) as f64;
         Ok(IdleRun {
@@ -275,7 +277,7 @@ fn check_pace(pace: &Pace, connections: usize) -> Result<(), Usage> {
 }
 
 fn check_tunnels(plan: &TunnelPlan, sockets: usize) -> Result<(), Usage> {
-    check_counts(&[("tunnels", plan.tunnels), ("rooms", plan.rooms), ("opening", plan.opening)])?;
+    check_counts(&[("tunnels", plan.tunnels), ("rooms", plan.rooms)])?;
     check_files(sockets)
 }
 

@@ -1,41 +1,38 @@
 //! The observer: an independent record of which shard served each room and when, checked against invariants 1 to 5 of
 //! docs/concepts.md.
 //!
-//! Its only inputs are the shard name in each response and the actions of the script. It never queries a proxy. The
-//! checks are in [`InvariantChecker`], which has no clock; this module adds the timestamps.
+//! Its only inputs are the shard name in each response and the faults that a test reports. It never queries a proxy.
+//! The checks are in [`InvariantChecker`], which has no clock; this module adds the timestamps.
 
 mod checker;
 mod history;
-mod input;
 mod room;
 
 #[cfg(test)]
 mod tests;
 
-use std::{sync::Arc, time::Duration};
+use std::sync::Arc;
 
 use parking_lot::{Mutex, MutexGuard};
 use tokio::time::Instant;
 
-pub(crate) use input::{Rules, ScriptEvent};
-
-use crate::{
-    participant::Failure,
-    result::chaos::{ChaosPoint, ChaosTotals, Violation},
+use self::checker::{InvariantChecker, ShardResponse};
+pub use self::{
+    checker::{Rules, Totals, Violation},
+    history::FaultEvent,
 };
-use checker::InvariantChecker;
-use input::ShardResponse;
+use crate::participant::Failure;
 
-/// An [`InvariantChecker`] with a clock, shared by the participants and the script.
+/// An [`InvariantChecker`] with a clock, shared by the participants and the test.
 #[derive(Clone, Debug)]
-pub(crate) struct Observer {
+pub struct Observer {
     checker: Arc<Mutex<InvariantChecker>>,
     start: Instant,
 }
 
 impl Observer {
     /// Creates an observer and starts its clock.
-    pub(crate) fn new(rules: Rules) -> Self {
+    pub fn new(rules: Rules) -> Self {
         let checker = Arc::new(Mutex::new(InvariantChecker::new(rules)));
         Self { checker, start: Instant::now() }
     }
@@ -45,15 +42,10 @@ impl Observer {
         u64::try_from(self.start.elapsed().as_millis()).unwrap_or(u64::MAX)
     }
 
-    /// Converts a time in the script to an instant.
-    pub(crate) fn at(&self, time: Duration) -> Instant {
-        self.start + time
-    }
-
-    /// Records an action of the script.
-    pub(crate) fn record_event(&self, event: ScriptEvent) {
+    /// Records the start or end of a fault.
+    pub fn record_event(&self, event: FaultEvent<'_>) {
         let now = self.now();
-        self.checker().record_event(event, now);
+        self.checker().history.record(event, now);
     }
 
     /// Records that `shard` responded to a request for `room` that was sent at `sent`.
@@ -78,22 +70,14 @@ impl Observer {
         SessionGuard { observer: self.clone(), room, shard, replica, id, lost: true }
     }
 
-    /// Returns the next point of the time series. Also clears violations that have been resolved, so that they can
-    /// recur.
-    pub(crate) fn sample(&self) -> ChaosPoint {
-        let now = self.now();
-        self.checker().sample(now)
-    }
-
     /// Returns the totals so far.
-    pub(crate) fn totals(&self) -> ChaosTotals {
+    pub fn totals(&self) -> Totals {
         self.checker().totals
     }
 
-    /// Returns the recorded violations after the first `skip`, and the total number of violations.
-    pub(crate) fn violations(&self, skip: usize) -> (Vec<Violation>, u64) {
-        let checker = self.checker();
-        (checker.violations.iter().skip(skip).cloned().collect(), checker.violations_total)
+    /// Returns the violations so far.
+    pub fn violations(&self) -> Vec<Violation> {
+        self.checker().violations.clone()
     }
 
     fn checker(&self) -> MutexGuard<'_, InvariantChecker> {
@@ -130,7 +114,6 @@ impl SessionGuard {
 
 impl Drop for SessionGuard {
     fn drop(&mut self) {
-        let now = self.observer.now();
-        self.observer.checker().closed(&self.room, self.id, self.lost, now);
+        self.observer.checker().closed(&self.room, self.id, self.lost);
     }
 }

@@ -2,8 +2,6 @@
 //!
 //! The suffix of a field's name gives its unit.
 
-pub(crate) mod chaos;
-
 use clap::ValueEnum;
 use serde::{Deserialize, Serialize};
 
@@ -198,23 +196,6 @@ impl Latency {
     }
 }
 
-impl Outcome for TunnelRun {
-    fn summary(&self) -> String {
-        let Self { target, tunnels, connects_per_second, per_second, round_trips, seconds, errors, .. } = self;
-        format!(
-            "{tunnels} tunnels through {target}, opened at {connects_per_second:.0} per second\n\
-             {per_second:.0} round trips per second ({round_trips} in {seconds:.2} s)\n{}\n\
-             {errors} errors; the generator used {:.0}% of its core",
-            self.latency.summary(),
-            self.generator_cpu * 100.0
-        )
-    }
-
-    fn passed(&self) -> bool {
-        self.errors == 0 && self.round_trips > 0
-    }
-}
-
 impl Outcome for RequestRun {
     fn summary(&self) -> String {
         let Self { target, connections, rooms, per_second, requests, seconds, wrong_shard, errors, .. } = self;
@@ -246,20 +227,5 @@ impl Outcome for ConferenceRun {
 
     fn passed(&self) -> bool {
         self.splits == 0 && self.errors == 0 && self.rooms > 0
-    }
-}
-
-impl Outcome for IdleRun {
-    fn summary(&self) -> String {
-        let Self { target, tunnels, tls, rss_before_kib, rss_after_kib, bytes_per_tunnel, accept_seconds, .. } = self;
-        let tls_suffix = if *tls { " over TLS" } else { "" };
-        format!(
-            "{tunnels} idle tunnels{tls_suffix} through {target}: {bytes_per_tunnel:.0} bytes each ({rss_before_kib} KiB before, \
-             {rss_after_kib} KiB after), opened in {accept_seconds:.2} s"
-        )
-    }
-
-    fn passed(&self) -> bool {
-        true
     }
 }

@@ -4,7 +4,7 @@ use std::{io, time::Duration};
 
 use tokio::runtime::{Builder, Runtime};
 
-/// A usage error: invalid options or an invalid script.
+/// A usage error: invalid options.
 #[derive(Debug, thiserror::Error)]
 #[error("{0}")]
 pub(crate) struct Usage(pub(crate) String);

@@ -1,20 +1,19 @@
 //! A simulated participant that reconnects like lib-jitsi-meet, but five times as fast to keep runs short.
 
-use std::{ops::Range, sync::Arc, time::Duration};
+use std::{net::SocketAddr, ops::Range, sync::Arc, time::Duration};
 
 use rand::{RngExt, rngs::StdRng};
-use tokio::{
-    sync::watch,
-    time::{Instant, timeout},
-};
+use tokio::time::{Instant, sleep};
 
-use super::{Crowd, Room};
+use super::{Crowd, spellings};
 use crate::{
-    observer::{Observer, SessionGuard},
+    observer::SessionGuard,
     participant::{Connection, Failure, Session},
     result::Transport,
 };
 
+/// Fraction of the participants that use BOSH instead of a WebSocket.
+const BOSH_SHARE: f64 = 0.25;
 /// Interval between two messages of a participant.
 const MESSAGE_INTERVAL_MS: Range<u64> = 250..600;
 /// Number of tunnel messages between two HTTP keep-alive requests. Clients use these requests to detect that their room
@@ -29,15 +28,14 @@ const RELOAD_DELAY_MS: Range<u64> = 300..1_000;
 
 pub(super) struct Participant {
     pub(super) crowd: Arc<Crowd>,
-    pub(super) room: Arc<Room>,
-    pub(super) observer: Observer,
-    pub(super) stop: watch::Receiver<bool>,
+    /// The name under which the observer records the room.
+    pub(super) room: String,
     pub(super) rng: StdRng,
 }
 
 /// The reason why a session ended.
 enum SessionEnd {
-    /// The participant's time in the room has elapsed, or the run has ended.
+    /// The participant's time in the room has elapsed.
     Left,
     /// The session is lost.
     Lost,
@@ -52,16 +50,17 @@ struct Page {
 }
 
 impl Participant {
-    /// Joins the room and stays for `stay` or until the run ends, reconnecting as often as needed.
+    /// Joins the room and stays for `stay`, or forever, reconnecting as often as needed.
     pub(super) async fn attend(&mut self, stay: Option<Duration>) {
         let end = stay.map(|stay| Instant::now() + stay);
-        let by = self.crowd.transports[self.rng.random_range(0..self.crowd.transports.len())];
-        let spelling = self.room.spellings[self.rng.random_range(0..self.room.spellings.len())].clone();
-        while !self.should_leave(end) {
-            if let Some((page, (mut session, mut guard))) = self.join(&spelling, by).await {
+        let by = if self.rng.random_bool(BOSH_SHARE) { Transport::Bosh } else { Transport::Websocket };
+        let spellings = spellings(&self.room);
+        let spelling = &spellings[self.rng.random_range(0..spellings.len())];
+        while !has_passed(end) {
+            if let Some((page, (mut session, mut guard))) = self.join(spelling, by).await {
                 let mut page = Some(page);
                 loop {
-                    let ended = self.exchange_messages(&mut page, &spelling, by, &mut session, &guard, end).await;
+                    let ended = self.exchange_messages(&mut page, spelling, by, &mut session, &guard, end).await;
                     if !matches!(ended, SessionEnd::Lost) {
                         session.leave().await;
                         guard.leave();
@@ -69,7 +68,7 @@ impl Participant {
                     }
                     let shard = session.shard.clone();
                     drop((session, guard));
-                    match self.reconnect(&spelling, by, end).await {
+                    match self.reconnect(spelling, by, end).await {
                         // The participant reconnected to the same shard, which resumes the session.
                         Some(reconnected) if reconnected.0.shard == shard => (session, guard) = reconnected,
                         // The participant reached a different shard, which does not know the session, so reload the
@@ -98,41 +97,41 @@ impl Participant {
 
     /// Loads the page. This request does not pin the room, so its shard is not reported to the observer.
     async fn load(&mut self, spelling: &str) -> Option<Page> {
-        let (replica, address) = self.crowd.pick_replica(self.room.number, &mut self.rng);
-        let sent = self.observer.now();
+        let (replica, address) = self.pick_replica();
+        let sent = self.crowd.observer.now();
         let page = async {
             let mut connection = Connection::open(address).await?;
             connection.get("page", &format!("/{spelling}")).await?;
             Ok(Page { replica, connection })
         };
-        page.await.map_err(|error: Failure| self.observer.record_failure(&self.room.name, &error, replica, sent)).ok()
+        page.await.map_err(|error: Failure| self.crowd.observer.record_failure(&self.room, &error, replica, sent)).ok()
     }
 
     /// Sends a request for the room, reports the outcome to the observer, and returns the shard that responded.
     async fn request(&self, page: &mut Page, endpoint: &'static str, spelling: &str) -> Result<String, Failure> {
-        let sent = self.observer.now();
+        let sent = self.crowd.observer.now();
         let path = format!("/{endpoint}?room={spelling}");
         let response = match endpoint {
             CONFERENCE_ENDPOINT => page.connection.post(endpoint, &path, "{}").await.map(|(shard, _)| shard),
             _ => page.connection.get(endpoint, &path).await,
         };
         match &response {
-            Ok(shard) => self.observer.record_response(&self.room.name, shard, page.replica, sent),
-            Err(error) => self.observer.record_failure(&self.room.name, error, page.replica, sent),
+            Ok(shard) => self.crowd.observer.record_response(&self.room, shard, page.replica, sent),
+            Err(error) => self.crowd.observer.record_failure(&self.room, error, page.replica, sent),
         }
         response
     }
 
     async fn connect(&mut self, spelling: &str, by: Transport) -> Option<(Session, SessionGuard)> {
-        let (replica, address) = self.crowd.pick_replica(self.room.number, &mut self.rng);
-        let (room, sent) = (&self.room.name, self.observer.now());
+        let (replica, address) = self.pick_replica();
+        let (room, sent) = (&self.room, self.crowd.observer.now());
         match async { Session::join(Connection::open(address).await?, by, spelling).await }.await {
             Ok(session) => {
-                let guard = self.observer.open_session(room, &session.shard, replica, sent);
+                let guard = self.crowd.observer.open_session(room, &session.shard, replica, sent);
                 Some((session, guard))
             }
             Err(error) => {
-                self.observer.record_failure(room, &error, replica, sent);
+                self.crowd.observer.record_failure(room, &error, replica, sent);
                 None
             }
         }
@@ -147,7 +146,7 @@ impl Participant {
     ) -> Option<(Session, SessionGuard)> {
         for wait in RECONNECT_DELAYS_MS {
             self.pause(wait).await;
-            if self.should_leave(end) {
+            if has_passed(end) {
                 return None;
             }
             if let Some(reconnected) = self.connect(spelling, by).await {
@@ -168,18 +167,18 @@ impl Participant {
     ) -> SessionEnd {
         for messages in 1_usize.. {
             self.pause(MESSAGE_INTERVAL_MS).await;
-            if self.should_leave(end) {
+            if has_passed(end) {
                 return SessionEnd::Left;
             }
-            let sent = self.observer.now();
+            let sent = self.crowd.observer.now();
             match session.confirm().await {
                 Ok(shard) if shard == session.shard => guard.confirmed(sent),
                 Ok(shard) => {
-                    self.observer.record_response(&self.room.name, &shard, guard.replica, sent);
+                    self.crowd.observer.record_response(&self.room, &shard, guard.replica, sent);
                     return SessionEnd::Reload;
                 }
                 Err(error) => {
-                    tracing::debug!(room = self.room.name, %error, "session lost");
+                    tracing::debug!(room = self.room, %error, "session lost");
                     return SessionEnd::Lost;
                 }
             }
@@ -199,13 +198,17 @@ impl Participant {
         SessionEnd::Left
     }
 
-    fn should_leave(&self, end: Option<Instant>) -> bool {
-        *self.stop.borrow() || end.is_some_and(|end| Instant::now() >= end)
+    pub(super) async fn pause(&mut self, milliseconds: Range<u64>) {
+        sleep(Duration::from_millis(self.rng.random_range(milliseconds))).await;
     }
 
-    async fn pause(&mut self, milliseconds: Range<u64>) {
-        let pause = Duration::from_millis(self.rng.random_range(milliseconds));
-        // The pause ends on timeout or when the run stops. Neither is an error.
-        let _ = timeout(pause, self.stop.wait_for(|stop| *stop)).await;
+    /// Returns the index and address of a random replica.
+    fn pick_replica(&mut self) -> (usize, SocketAddr) {
+        let index = self.rng.random_range(0..self.crowd.replicas.len());
+        (index, self.crowd.replicas[index])
     }
+}
+
+fn has_passed(end: Option<Instant>) -> bool {
+    end.is_some_and(|end| Instant::now() >= end)
 }

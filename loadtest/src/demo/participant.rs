@@ -13,11 +13,12 @@ use tokio::{task::JoinSet, time::sleep};
 
 use super::meetings::Meetings;
 use crate::{
-    crowd::{ROOMS, spellings},
+    crowd::spellings,
     participant::{Connection, Failure, Session},
     result::Transport,
 };
 
+const ROOMS: [&str; 8] = ["Café", "Stand-up", "Großküche", "会議室", "All-Hands", "Señorío", "Команда", "retro_42"];
 const ROOM_SIZE: RangeInclusive<usize> = 3..=6;
 /// Interval between two messages, which is also the resolution of the measured interruptions.
 const MESSAGE_INTERVAL: Duration = Duration::from_millis(100);

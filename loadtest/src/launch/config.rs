@@ -2,7 +2,7 @@
 
 use std::{fmt::Write as _, fs, io, path::PathBuf};
 
-use super::{Fleet, Host, Proxy, Shard, ShardState};
+use super::{Fleet, Host, Proxy, Shard};
 use crate::haproxy::{self, TemplateValues};
 
 impl Fleet {
@@ -11,7 +11,7 @@ impl Fleet {
         let (file, text) = match self.proxy {
             Proxy::Haproxy(_, template) => (self.file(number, "cfg"), self.haproxy(number, template)),
             Proxy::Nginx(_, template) => (self.file(number, "conf"), self.nginx(number, template)),
-            Proxy::Roompin(_) | Proxy::Random => (self.file(number, "yaml"), self.roompin(number)),
+            Proxy::Roompin(_) => (self.file(number, "yaml"), self.roompin(number)),
         };
         fs::write(&file, text)?;
         Ok(file)
@@ -31,12 +31,8 @@ impl Fleet {
         text.push_str("shards:\n  static:\n");
         // Writing into a String cannot fail.
         for shard in &self.shards {
-            let state = if shard.state == ShardState::Ready {
-                String::new()
-            } else {
-                format!(", state: {}", shard.state_name())
-            };
-            let _ = writeln!(text, "    - {{ name: {}, address: \"{}\"{state} }}", shard.name(), shard.address);
+            let (name, address, state) = (shard.name(), shard.address, shard.state_name());
+            let _ = writeln!(text, "    - {{ name: {name}, address: \"{address}\", state: {state} }}");
         }
         if self.shard_tls {
             text.push_str("  tls: { verify: false, sni: localhost, alpn: [http/1.1] }\n");
@@ -59,10 +55,8 @@ impl Fleet {
     fn haproxy(&self, number: usize, template: &str) -> String {
         let peers: Vec<_> =
             (1..).zip(&self.hosts).map(|(number, replica_host)| (Self::name(number), replica_host.peer)).collect();
-        let server = |shard: &Shard| {
-            let disabled = if shard.state == ShardState::Down { " disabled" } else { "" };
-            (shard.name(), shard.address, format!("id {} {}{disabled}", shard.haproxy_id(), self.extra_config))
-        };
+        let server =
+            |shard: &Shard| (shard.name(), shard.address, format!("id {} {}", shard.haproxy_id(), self.extra_config));
         let shards: Vec<_> = self.shards.iter().map(server).collect();
         let (replica_host, socket) = (&self.hosts[number - 1], self.file(number, "sock"));
         let values = TemplateValues {
@@ -117,8 +111,6 @@ impl Fleet {
 
 #[cfg(test)]
 mod tests {
-    use std::net::SocketAddr;
-
     use super::{
         super::{NGINX_PROXY, READY_TIMEOUT, certificate, loopback_hosts, stubs},
         *,
@@ -148,28 +140,5 @@ mod tests {
             let quiet = async |output: &str| (!output.contains("WARNING")).then_some(());
             replica.process.ready(READY_TIMEOUT, quiet).await.unwrap();
         }
-    }
-
-    #[tokio::test]
-    async fn configuration_contains_given_settings() {
-        let at = |port: u16| SocketAddr::from(([127, 0, 0, 1], port));
-        let shard = |number, state| Shard { number, address: at(5), state };
-        let shards = vec![shard(1, ShardState::Ready), shard(2, ShardState::Draining)];
-        let hosts = loopback_hosts(2).unwrap();
-        let (own, other) = (hosts[0].clone(), hosts[1].peer);
-        let fleet = Fleet::new(Proxy::Random, hosts, shards, "snapshot: { path: @NAME@.pins }\n").unwrap();
-        let text = fs::read_to_string(fleet.configure(1).unwrap()).unwrap();
-        let key = fleet.dir.path().join("key");
-        let expected = format!(
-            "listen: [\"{}\"]\nshards:\n  static:\n    - {{ name: shard-1, address: \"127.0.0.1:5\" }}\n    - {{ name: shard-2, \
-             address: \"127.0.0.1:5\", state: draining }}\nadmin: {{ address: \"{}\" }}\ncluster: {{ listen: \"{2}\", peers: \
-             [\"{2}\", \"{other}\"], key_file: \"{3}\" }}\nlog: {{ level: warn, access: off }}\nsnapshot: {{ path: replica-1.pins }}\n",
-            own.serve,
-            own.admin,
-            own.peer,
-            key.display()
-        );
-        assert_eq!(text, expected);
-        assert_eq!(fs::read_to_string(key).unwrap().trim().len(), 64);
     }
 }

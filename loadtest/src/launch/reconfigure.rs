@@ -16,7 +16,7 @@ impl Fleet {
         }
         for command in commands(old, &self.shards, &self.extra_config) {
             let response = self.haproxy_command(number, &command).await?;
-            let done = response.trim().is_empty() || response.contains("registered") || response.contains("deleted");
+            let done = response.trim().is_empty() || response.contains("registered");
             if !done && command.starts_with("add") {
                 bail!("{} rejected {command:?}: {}", replica.name, response.trim());
             }
@@ -25,37 +25,19 @@ impl Fleet {
     }
 }
 
-/// Returns the HAProxy runtime API command that sets a shard's state.
-pub(crate) fn set_state(shard: &Shard) -> String {
-    let state = match shard.state {
-        ShardState::Ready => "ready",
-        ShardState::Draining => "drain",
-        ShardState::Down => "maint",
-    };
-    format!("set server {BACKEND}/{} state {state}", shard.name())
-}
-
-/// Returns the HAProxy runtime API commands that turn the server list `old` into `new`.
+/// Returns the HAProxy runtime API commands that add and drain the servers by which `new` differs from `old`.
 fn commands(old: &[Shard], new: &[Shard], server_options: &str) -> Vec<String> {
     let mut commands = Vec::new();
     for shard in new {
-        let before = old.iter().find(|old| old.number == shard.number);
         let (name, address, id) = (shard.name(), shard.address, shard.haproxy_id());
-        if before.is_none() {
+        if !old.iter().any(|old| old.number == shard.number) {
             commands.push(format!("add server {BACKEND}/{name} {address} id {id} check {server_options}"));
             commands.push(format!("enable server {BACKEND}/{name}"));
             commands.push(format!("enable health {BACKEND}/{name}"));
         }
-        if before.map_or(ShardState::Ready, |before| before.state) != shard.state {
-            commands.push(set_state(shard));
+        if shard.state == ShardState::Draining {
+            commands.push(format!("set server {BACKEND}/{name} state drain"));
         }
-    }
-    for removed in old.iter().filter(|old| !new.iter().any(|new| new.number == old.number)) {
-        let name = removed.name();
-        commands.push(format!("set server {BACKEND}/{name} state maint"));
-        commands.push(format!("shutdown sessions server {BACKEND}/{name}"));
-        // This may fail while an idle connection remains. That is harmless: a server in maintenance gets no traffic.
-        commands.push(format!("del server {BACKEND}/{name}"));
     }
     commands
 }

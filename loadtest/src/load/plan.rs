@@ -1,4 +1,4 @@
-//! Options of the `tunnels` and `requests` commands.
+//! Options of the load generators for tunnels and requests.
 
 use std::{net::SocketAddr, path::PathBuf, time::Duration};
 
@@ -62,47 +62,38 @@ impl Pace {
 }
 
 /// Options for measuring tunnel round trips or the memory use of idle tunnels.
-#[derive(Args, Clone, Debug)]
+#[derive(Clone, Debug)]
 pub(crate) struct TunnelPlan {
-    /// Address of a proxy or stub shard
-    #[arg(long, value_name = "ADDRESS")]
+    /// Address of a proxy or stub shard.
     pub(crate) target: SocketAddr,
-    /// Number of tunnels
-    #[arg(long, default_value_t = 64)]
     pub(crate) tunnels: usize,
-    /// Number of rooms over which the tunnels are distributed
-    #[arg(long, default_value_t = 64)]
+    /// Number of rooms over which the tunnels are distributed.
     pub(crate) rooms: usize,
-    /// Payload size of a message, in bytes
-    #[arg(long, value_name = "N", default_value_t = 64)]
+    /// Payload size of a message.
     pub(crate) message_bytes: usize,
     /// Whether each message requests a burst of presence instead of an echo.
-    #[arg(skip)]
     pub(crate) requests_presence: bool,
     /// Rate and duration. A tunnel carries one message at a time.
-    #[command(flatten)]
     pub(crate) pace: Pace,
-    /// Number of concurrent handshakes while opening tunnels
-    #[arg(long, value_name = "N", default_value_t = 64)]
-    pub(crate) opening: usize,
-    /// Use TLS, and trust only the certificate in this file
-    #[arg(long, value_name = "FILE")]
+    /// The only trusted certificate, if the tunnels use TLS.
     pub(crate) certificate: Option<PathBuf>,
-    /// Leave the tunnels idle, and measure the memory that they use in the process given by --pid
-    #[arg(long, requires = "pid")]
-    pub(crate) idle: bool,
-    /// ID of the proxy process whose memory is measured
-    #[arg(long, requires = "idle")]
-    pub(crate) pid: Option<u32>,
-    /// Number of tunnels to open before the baseline measurement, to exclude one-time allocations
-    #[arg(long, value_name = "N", default_value_t = 64)]
-    pub(crate) warm: usize,
-    /// Time to wait before measuring memory
-    #[arg(long, value_name = "TIME", value_parser = duration, default_value = "1s")]
-    pub(crate) settle: Duration,
-    /// Seed for room names and message contents
-    #[arg(long, default_value_t = 1)]
+    /// Seed for room names and message contents.
     pub(crate) seed: u64,
+}
+
+impl TunnelPlan {
+    pub(crate) fn new(target: SocketAddr) -> Self {
+        Self {
+            target,
+            tunnels: 64,
+            rooms: 64,
+            message_bytes: 64,
+            requests_presence: false,
+            pace: Pace::new(None, Duration::from_secs(1), Duration::from_secs(5)),
+            certificate: None,
+            seed: 1,
+        }
+    }
 }
 
 /// Options for measuring sticky requests over keep-alive connections.

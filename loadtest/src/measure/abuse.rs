@@ -118,7 +118,7 @@ pub(crate) async fn run(options: &Options, network: &Network) -> anyhow::Result<
     let needs_root = wants_exhaustion || options.crowd.is_some();
     let wants_all = !needs_root && options.only.is_empty();
     anyhow::ensure!(
-        network.can_cut() || !needs_root,
+        network.has_namespaces() || !needs_root,
         "--exhaust and --crowd need a network namespace; run as root, with iproute2 installed"
     );
 
@@ -127,7 +127,7 @@ pub(crate) async fn run(options: &Options, network: &Network) -> anyhow::Result<
     if wants_all || !options.only.is_empty() {
         run.phases = measure_latency(options).await?;
     }
-    if !network.can_cut() {
+    if !network.has_namespaces() {
         if wants_all {
             tracing::warn!("skipping the crowd and the attempts to exhaust a resource, which need root and iproute2");
         }
@@ -193,7 +193,7 @@ async fn measure_latency(options: &Options) -> anyhow::Result<Vec<Phase>> {
 async fn background_load(options: &Options, target: SocketAddr) -> anyhow::Result<(RequestRun, TunnelRun)> {
     let (seed, pace) = (options.seed, Pace::new(Some(options.rate), START_DELAY, options.duration));
     let requests = RequestPlan { connections: 16, rooms: ROOMS, pace: pace.clone(), seed, ..defaults(&[target]) };
-    let tunnels = TunnelPlan { tunnels: ROOMS, rooms: ROOMS, pace, seed, ..defaults(&[target]) };
+    let tunnels = TunnelPlan { tunnels: ROOMS, rooms: ROOMS, pace, seed, ..TunnelPlan::new(target) };
     let watch = Arc::default();
     tokio::try_join!(load::requests(&requests, &watch), load::tunnels(&tunnels, &watch))
 }

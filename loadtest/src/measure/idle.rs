@@ -9,7 +9,7 @@ use tokio::time::sleep;
 
 use crate::{
     launch::{self, Fleet, Proxy, default_binary, loopback_hosts, stubs},
-    load::{self, TunnelPlan, defaults},
+    load::{self, TunnelPlan},
     result::{IdleRun, Outcome},
     table::{Cell, Table},
 };
@@ -19,6 +19,8 @@ const PROXY_SOCKETS_PER_TUNNEL: f64 = 2.0;
 /// Tunnel counts to extrapolate to.
 const EXTRAPOLATED_COUNTS: [usize; 2] = [100_000, 1_000_000];
 const MIB: f64 = 1_048_576.0;
+/// Time between opening the tunnels and measuring.
+const SETTLE_DELAY: Duration = Duration::from_secs(1);
 /// Interval between samples of resource use.
 const SAMPLE_INTERVAL: Duration = Duration::from_millis(100);
 
@@ -91,10 +93,10 @@ pub(crate) async fn run(options: &Options) -> anyhow::Result<IdleReport> {
     let fleet = Fleet::new(Proxy::Roompin(options.proxy.clone()), loopback_hosts(1)?, shards, "threads: 2\n")?;
     let replicas = fleet.start_all().await?;
     let (serve, pid) = (replicas[0].host.serve, replicas[0].process.pid());
-    let plan = TunnelPlan { tunnels: options.tunnels, rooms: 1_000, pid: Some(pid), ..defaults(&[serve]) };
+    let plan = TunnelPlan { tunnels: options.tunnels, rooms: 1_000, ..TunnelPlan::new(serve) };
     let mut open_files = 0;
     let watch = Arc::default();
-    let idle = load::idle(&plan, &watch);
+    let idle = load::idle(&plan, pid, SETTLE_DELAY, &watch);
     tokio::pin!(idle);
     let run = loop {
         tokio::select! {

@@ -3,11 +3,9 @@
 use std::collections::BTreeMap;
 
 use super::{
-    history::{ShardHistory, Spans},
-    input::{Rules, ScriptEvent, ShardResponse},
+    history::History,
     room::{Room, Session},
 };
-use crate::result::chaos::{ChaosPoint, ChaosRun, ChaosTotals, Violation};
 
 /// A violation within this time after a replica's crash or restart is attributed to that event.
 const RESTART_EFFECT_MS: u64 = 10_000;
@@ -25,27 +23,75 @@ const AGREE_MS: u64 = 2_000;
 const SETTLE_MS: u64 = 5_000;
 /// Rooms may still leave a shard for this long after it has recovered, because health checks lag.
 const HEALTH_CHECK_LAG_MS: u64 = 5_000;
-/// Minimum response delay at which a proxy may treat a shard as down.
-const UNUSABLE_DELAY_MS: u64 = 800;
+
+/// The guarantees of the proxy under test.
+#[derive(Clone, Copy, Debug)]
+pub struct Rules {
+    /// Pin TTL, counted from the room's last request. A room that was idle for longer counts as new.
+    pub ttl_ms: u64,
+    /// Maximum number of pins in the cluster, or `None` if there is no limit.
+    pub max_pins: Option<usize>,
+    /// Number of rooms by which replicas may exceed `max_pins` when they admit rooms concurrently.
+    pub max_overshoot: usize,
+}
+
+impl Default for Rules {
+    fn default() -> Self {
+        Self { ttl_ms: 600_000, max_pins: None, max_overshoot: 0 }
+    }
+}
+
+/// A response from a shard.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct ShardResponse<'a> {
+    pub(super) room: &'a str,
+    pub(super) shard: &'a str,
+    /// Index of the replica that forwarded the response.
+    pub(super) replica: usize,
+    /// ID of the session that carried the response, or `None` for a request that the proxy routed separately.
+    pub(super) session: Option<u64>,
+    /// Time at which the request was sent. `end` is the time at which the response arrived.
+    pub(super) start: u64,
+    pub(super) end: u64,
+}
+
+/// An invariant violation.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Violation {
+    /// Number of the invariant in docs/concepts.md, from 1 to 5.
+    pub invariant: u8,
+    /// Time of the observation.
+    pub t_ms: u64,
+    /// The affected room.
+    pub room: String,
+    /// Description of the observation.
+    pub text: String,
+}
+
+/// Counts that show whether the faults had an effect.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Totals {
+    /// Sessions opened, over WebSocket or BOSH.
+    pub sessions: u64,
+    /// Sessions lost.
+    pub disconnects: u64,
+    /// Number of times that a room moved to another shard.
+    pub moves: u64,
+    /// Requests and handshakes that failed with status 503.
+    pub refused: u64,
+}
 
 /// The history of a run and the violations found in it.
 #[derive(Debug, Default)]
 pub(super) struct InvariantChecker {
-    pub(super) rules: Rules,
+    rules: Rules,
     rooms: BTreeMap<String, Room>,
-    shards: BTreeMap<String, ShardHistory>,
-    partitions: Spans,
-    replicas: Spans,
-    next_session: u64,
+    pub(super) history: History,
     /// Whether the pin limit is currently exceeded. The violation is not reported again until the pin count has dropped
     /// back within the limit.
     over_pin_limit: bool,
-    /// Details of the first [`ChaosRun::MAX_VIOLATIONS`] violations.
     pub(super) violations: Vec<Violation>,
-    pub(super) violations_total: u64,
-    pub(super) totals: ChaosTotals,
-    /// The totals at the last sample.
-    sampled: ChaosTotals,
+    pub(super) totals: Totals,
 }
 
 impl InvariantChecker {
@@ -54,67 +100,27 @@ impl InvariantChecker {
         Self { rules: Rules { ttl_ms: rules.ttl_ms.max(2 * TTL_SLACK_MS), ..rules }, ..Self::default() }
     }
 
-    /// Records an action of the script.
-    pub(super) fn record_event(&mut self, event: ScriptEvent, now: u64) {
-        match event {
-            ScriptEvent::ShardStopping(name) => self.shard(name).unusable.begin("dead", now),
-            ScriptEvent::ShardStarted(name) => self.shard(name).unusable.end("dead", now),
-            ScriptEvent::ShardSlow(name, by) if by >= UNUSABLE_DELAY_MS => self.shard(name).unusable.begin("slow", now),
-            ScriptEvent::ShardSlow(name, _) => self.shard(name).unusable.end("slow", now),
-            ScriptEvent::Draining(name) => self.shard(name).draining.begin(now),
-            ScriptEvent::SettingDown(name) => self.shard(name).unusable.begin("down", now),
-            ScriptEvent::StateReset(name) => {
-                let shard = self.shard(name);
-                shard.draining.end(now);
-                shard.unusable.end("down", now);
-            }
-            ScriptEvent::Removing(name) => self.shard(name).unusable.begin("removed", now),
-            ScriptEvent::Removed(name) => self.shard(name).removed.begin(now),
-            ScriptEvent::Adding(name) => {
-                let shard = self.shard(name);
-                shard.removed.end(now);
-                shard.draining.end(now);
-                shard.unusable.end("removed", now);
-            }
-            ScriptEvent::PartitionBegins => self.partitions.begin(now),
-            ScriptEvent::PartitionOver => self.partitions.end(now),
-            ScriptEvent::ReplicaStopping => self.replicas.begin(now),
-            ScriptEvent::ReplicasReady => self.replicas.end(now),
-        }
-    }
-
-    fn shard(&mut self, name: String) -> &mut ShardHistory {
-        self.shards.entry(name).or_default()
-    }
-
     /// Records a new session on `shard` and returns its ID.
     pub(super) fn opened(&mut self, room: &str, shard: &str, now: u64) -> u64 {
-        self.next_session += 1;
         self.totals.sessions += 1;
         let room = self.rooms.entry(room.to_owned()).or_default();
-        room.sessions.insert(self.next_session, Session { shard: shard.to_owned(), seen: now });
-        let was_split = std::mem::replace(&mut room.split, false);
-        room.split = room.is_split(now);
-        self.totals.splits += u64::from(room.split && !was_split);
-        self.next_session
+        room.sessions.insert(self.totals.sessions, Session { shard: shard.to_owned(), seen: now });
+        self.totals.sessions
     }
 
     /// Records the end of a session. `lost` is true for a disconnect.
-    pub(super) fn closed(&mut self, room: &str, session: u64, lost: bool, now: u64) {
+    pub(super) fn closed(&mut self, room: &str, session: u64, lost: bool) {
         self.totals.disconnects += u64::from(lost);
         if let Some(room) = self.rooms.get_mut(room) {
             room.sessions.remove(&session);
-            room.split = room.is_split(now);
         }
     }
 
     /// Records and checks a response from a shard.
     pub(super) fn record_response(&mut self, response: &ShardResponse<'_>) {
-        self.totals.contacts += 1;
         let ShardResponse { shard, end, session, .. } = *response;
         // Take the room out of the map, so that the check can borrow the other rooms.
         let mut room = self.rooms.remove(response.room).unwrap_or_default();
-        self.totals.rooms += u64::from(room.last_seen == 0 && room.seen.is_empty());
         if let Some(session) = session.and_then(|id| room.sessions.get_mut(&id)) {
             session.seen = end;
         }
@@ -138,18 +144,18 @@ impl InvariantChecker {
             return;
         };
         let allowance = if session.is_some() { SETTLE_MS } else { AGREE_MS };
-        if self.partitions.overlaps(start.saturating_sub(allowance), end) {
+        if self.history.partitions.overlaps(start.saturating_sub(allowance), end) {
             // Once the room's shard has been determined after a partition, sessions on other shards are given time to
             // move. Their responses do not mark the room as `disputed` again.
-            let settled =
-                !self.partitions.is_open() && room.settled.is_some_and(|at| self.partitions.last_end(end) == Some(at));
+            let settled = !self.history.partitions.is_open()
+                && room.settled.is_some_and(|at| self.history.partitions.last_end(end) == Some(at));
             room.disputed |= home != shard && !settled;
             return;
         }
         if std::mem::take(&mut room.disputed) {
             // The first response after the partition determines the room's shard.
             self.totals.moves += u64::from(home != shard);
-            room.settled = self.partitions.last_end(end);
+            room.settled = self.history.partitions.last_end(end);
             room.settle(shard, end);
             return;
         }
@@ -157,8 +163,7 @@ impl InvariantChecker {
             return;
         }
         let since = room.home_seen.min(start.saturating_sub(HEALTH_CHECK_LAG_MS));
-        let pin_not_durable = self.replicas.begun_within(room.home_since, room.home_since + self.rules.durable_ms);
-        if pin_not_durable || self.shards.get(&home).is_some_and(|history| history.unusable.overlaps(since, end)) {
+        if self.history.shards.get(&home).is_some_and(|history| history.unusable.overlaps(since, end)) {
             self.totals.moves += 1;
             // Sessions on the old shard get time to notice the move.
             room.tolerated.insert(home, end + SETTLE_MS);
@@ -168,6 +173,7 @@ impl InvariantChecker {
         }
         self.totals.moves += 1;
         let (invariant, text) = self.classify(room, &home, response);
+        // A lasting split is reported once.
         room.tolerated.insert(shard.to_owned(), u64::MAX);
         self.record_violation(invariant, end, response.room, text);
     }
@@ -186,9 +192,9 @@ impl InvariantChecker {
             (2, format!("{seen}, {after} ms after a partition; the agreed shard was {home}"))
         } else if self.is_full(end) && end.saturating_sub(room.home_since) > CONCURRENT_MS {
             (5, format!("{seen} although the room is in use on {home}: evicted from a full table"))
-        } else if self.replicas.overlaps(restart_effect, end) {
+        } else if self.history.restarts.overlaps(restart_effect, end) {
             (3, format!("{seen} after a replica's restart; the room was on {home}"))
-        } else if self.shards.get(home).is_some_and(|history| history.draining.overlaps(room.home_seen, end)) {
+        } else if self.history.shards.get(home).is_some_and(|history| history.draining.overlaps(room.home_seen, end)) {
             (4, format!("{seen}; the room was on {home}, which is draining and must keep its rooms"))
         } else if room.has_session_on(home, end) || end.saturating_sub(room.home_seen) <= CONCURRENT_MS {
             (1, format!("{seen} while other participants are on {home}"))
@@ -200,7 +206,7 @@ impl InvariantChecker {
     /// Checks that a room was not placed on a removed or draining shard.
     fn check_placement(&mut self, response: &ShardResponse<'_>) {
         let ShardResponse { room, shard, replica, start, end, .. } = *response;
-        let Some(history) = self.shards.get(shard) else { return };
+        let Some(history) = self.history.shards.get(shard) else { return };
         if history.removed.open_before(start) {
             let text = format!("replica-{replica} placed the room on {shard}, which was removed");
             self.record_violation(4, end, room, text);
@@ -235,7 +241,6 @@ impl InvariantChecker {
 
     /// Records a failed request, and checks that a full table refuses only new rooms, with 503.
     pub(super) fn record_failure(&mut self, name: &str, status: Option<u16>, replica: usize, start: u64, end: u64) {
-        self.totals.errors += 1;
         self.totals.refused += u64::from(status == Some(503));
         let Some(status) = status else { return };
         if self.rules.max_pins.is_none() || !self.is_full(end) {
@@ -250,36 +255,16 @@ impl InvariantChecker {
             return;
         };
         let from = start.saturating_sub(HEALTH_CHECK_LAG_MS);
-        let excused = self.shards.get(&home).is_some_and(|history| history.unusable.overlaps(from, end))
-            || self.partitions.overlaps(from, end)
-            || self.replicas.overlaps(from, end);
+        let excused = self.history.shards.get(&home).is_some_and(|history| history.unusable.overlaps(from, end))
+            || self.history.partitions.overlaps(from, end)
+            || self.history.restarts.overlaps(from, end);
         if status == 503 && !excused {
             let text = format!("replica-{replica} refused a room that is in use on {home}");
             self.record_violation(5, end, name, text);
         }
     }
 
-    /// Returns the current state, with the event counts since the previous sample.
-    pub(super) fn sample(&mut self, now: u64) -> ChaosPoint {
-        for room in self.rooms.values_mut() {
-            room.resolve_split(now);
-            room.split = room.is_split(now);
-        }
-        let (totals, before) = (self.totals, std::mem::replace(&mut self.sampled, self.totals));
-        ChaosPoint {
-            t_ms: now,
-            participants: self.rooms.values().map(|room| room.sessions.len() as u64).sum(),
-            splits_alive: self.rooms.values().filter(|room| room.split).count() as u64,
-            disconnects: totals.disconnects - before.disconnects,
-            moves: totals.moves - before.moves,
-            errors: totals.errors - before.errors,
-        }
-    }
-
     fn record_violation(&mut self, invariant: u8, t_ms: u64, room: &str, text: String) {
-        self.violations_total += 1;
-        if self.violations.len() < ChaosRun::MAX_VIOLATIONS {
-            self.violations.push(Violation { invariant, t_ms, room: room.to_owned(), text });
-        }
+        self.violations.push(Violation { invariant, t_ms, room: room.to_owned(), text });
     }
 }

@@ -22,11 +22,7 @@ pub(super) struct Room {
     pub(super) settled: Option<u64>,
     /// Other shards whose responses do not count as new violations, each with an expiry time.
     pub(super) tolerated: BTreeMap<String, u64>,
-    /// Time of the last response from each shard.
-    pub(super) seen: BTreeMap<String, u64>,
     pub(super) sessions: BTreeMap<u64, Session>,
-    /// Whether the room was split at the last check.
-    pub(super) split: bool,
 }
 
 /// An open session.
@@ -44,7 +40,6 @@ impl Room {
         if self.home.as_deref() == Some(shard) {
             self.home_seen = self.home_seen.max(now);
         }
-        self.seen.insert(shard.to_owned(), now);
     }
 
     /// Makes `shard` the room's expected shard.
@@ -60,34 +55,10 @@ impl Room {
         self.sessions.is_empty() && now.saturating_sub(self.last_seen) > ttl
     }
 
-    /// Returns the shard of each active session.
-    fn active_shards(&self, now: u64) -> impl Iterator<Item = &str> {
-        let fresh = move |session: &&Session| now.saturating_sub(session.seen) <= ACTIVE_SESSION_MS;
-        self.sessions.values().filter(fresh).map(|session| session.shard.as_str())
-    }
-
+    /// Returns whether an active session is on `shard`.
     pub(super) fn has_session_on(&self, shard: &str, now: u64) -> bool {
-        self.active_shards(now).any(|at| at == shard)
-    }
-
-    /// Returns whether active sessions are on different shards.
-    pub(super) fn is_split(&self, now: u64) -> bool {
-        self.active_shards(now).next().is_some_and(|first| self.active_shards(now).any(|at| at != first))
-    }
-
-    /// Marks a reported split as over once only one shard has responded recently, and makes that shard the room's
-    /// expected shard.
-    pub(super) fn resolve_split(&mut self, now: u64) {
-        self.tolerated.retain(|_, until| *until > now);
-        if !self.tolerated.values().any(|until| *until == u64::MAX) {
-            return;
-        }
-        let mut recent = self.seen.iter().filter(|(_, seen)| now.saturating_sub(**seen) <= ACTIVE_SESSION_MS);
-        if let (Some((shard, _)), None) = (recent.next(), recent.next()) {
-            let shard = shard.clone();
-            self.tolerated.clear();
-            self.settle(&shard, now);
-            self.seen.retain(|seen, _| *seen == shard);
-        }
+        self.sessions
+            .values()
+            .any(|session| session.shard == shard && now.saturating_sub(session.seen) <= ACTIVE_SESSION_MS)
     }
 }

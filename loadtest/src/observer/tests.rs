@@ -1,9 +1,10 @@
 use std::collections::BTreeMap;
 
 use super::*;
+use crate::{crowd::Crowd, launch::stubs};
 
 /// Replays a history of comma-separated steps, each prefixed with its time or time range in ms. The shards are x and y,
-/// and the participants a and b join room r. `a sits x` opens a session on shard x, and `whole` ends a partition.
+/// and the participants a and b join room r. `a joins x` opens a session on shard x.
 fn replay(rules: Rules, history: &str) -> InvariantChecker {
     let (mut checker, mut sessions) = (InvariantChecker::new(rules), BTreeMap::new());
     for step in history.split(',') {
@@ -15,11 +16,11 @@ fn replay(rules: Rules, history: &str) -> InvariantChecker {
             // A request gets a response.
             [room, "on", shard] => checker.record_response(&response(room, shard, None)),
             [room, "gets", status] => checker.record_failure(room, status.parse().ok(), 1, start, end),
-            [who, "sits", shard] => {
+            [who, "joins", shard] => {
                 checker.record_response(&response("r", shard, None));
                 sessions.insert(who, (checker.opened("r", shard, end), shard));
             }
-            // The sessions exchange messages while the checker is sampled.
+            // The sessions exchange messages every 500 ms.
             ["alive", ref who @ ..] => {
                 for at in (start..=end).step_by(500) {
                     for (id, shard) in who.iter().map(|who| sessions[who]) {
@@ -29,29 +30,17 @@ fn replay(rules: Rules, history: &str) -> InvariantChecker {
                             ..response("r", shard, Some(id))
                         });
                     }
-                    checker.sample(at);
                 }
             }
-            [who, "lost"] => checker.closed("r", sessions[who].0, true, end),
-            ["partition"] => checker.record_event(ScriptEvent::PartitionBegins, end),
-            ["whole"] => checker.record_event(ScriptEvent::PartitionOver, end),
-            ["replica", "dies"] => checker.record_event(ScriptEvent::ReplicaStopping, end),
-            ["replica", "lives"] => checker.record_event(ScriptEvent::ReplicasReady, end),
-            [shard, "slow", by] => checker.record_event(ScriptEvent::ShardSlow(shard.into(), by.parse().unwrap()), end),
-            [shard, what] => {
-                let event = match what {
-                    "dies" => ScriptEvent::ShardStopping,
-                    "lives" => ScriptEvent::ShardStarted,
-                    "drains" => ScriptEvent::Draining,
-                    "down" => ScriptEvent::SettingDown,
-                    "back" => ScriptEvent::StateReset,
-                    "leaves" => ScriptEvent::Removing,
-                    "gone" => ScriptEvent::Removed,
-                    "comes" => ScriptEvent::Adding,
-                    _ => panic!("{what}"),
-                };
-                checker.record_event(event(shard.into()), end);
-            }
+            [who, "lost"] => checker.closed("r", sessions[who].0, true),
+            ["partition"] => checker.history.record(FaultEvent::PartitionStarting, end),
+            ["partition", "heals"] => checker.history.record(FaultEvent::PartitionHealed, end),
+            ["replica", "stops"] => checker.history.record(FaultEvent::ReplicaStopping, end),
+            ["replica", "starts"] => checker.history.record(FaultEvent::ReplicasReady, end),
+            [shard, "stops"] => checker.history.record(FaultEvent::ShardStopping(shard), end),
+            [shard, "starts"] => checker.history.record(FaultEvent::ShardStarted(shard), end),
+            [shard, "drains"] => checker.history.record(FaultEvent::Draining(shard), end),
+            [shard, "removed"] => checker.history.record(FaultEvent::Removed(shard), end),
             _ => panic!("{step}"),
         }
     }
@@ -73,19 +62,14 @@ fn invariant_1_room_is_on_one_shard_without_partition() {
         &[
             (
                 "participants share a shard",
-                "0 a sits x, 5 b sits x, 1000 alive a, 1500 b lost, 0-3 other on y, 9000 r on x",
+                "0 a joins x, 5 b joins x, 1000 alive a, 1500 b lost, 0-3 other on y, 9000 r on x",
                 &[],
             ),
             ("two first requests at once", "0-10 r on x, 1-11 r on y", &[1]),
-            ("a lasting split counts once", "0 a sits x, 4900 alive a, 5000 b sits y, 5500-20000 alive a b", &[1]),
-            (
-                "a split that ends and recurs counts twice",
-                "0 a sits x, 4900 alive a, 5000 b sits y, 5500-19500 alive a b, 20000 a lost, 20500-25000 alive b, 25000 a sits x",
-                &[1, 1],
-            ),
+            ("a lasting split counts once", "0 a joins x, 4900 alive a, 5000 b joins y, 5500-20000 alive a b", &[1]),
             (
                 "a session does not follow a move",
-                "0 a sits x, 1000 x dies, 1200 x lives, 2000 b sits y, 2500-9000 alive a b",
+                "0 a joins x, 1000 x stops, 1200 x starts, 2000 b joins y, 2500-9000 alive a b",
                 &[1],
             ),
         ],
@@ -104,11 +88,11 @@ fn invariant_1_room_is_on_one_shard_without_partition() {
 
 #[test]
 fn invariant_2_replicas_and_sessions_converge_after_partition() {
-    let partitioned = "0 a sits x, 1000 partition, 2000 b sits y, 2500-9500 alive a b, 10000 whole";
+    let partitioned = "0 a joins x, 1000 partition, 2000 b joins y, 2500-9500 alive a b, 10000 partition heals";
     for (what, then, broken) in [
         (
             "converged in time",
-            "10500 r on x, 11500 r on y, 12100 r on y, 14500 alive a b, 14900 a lost, 16000 a sits y, 20000 alive b",
+            "10500 r on x, 11500 r on y, 12100 r on y, 14500 alive a b, 14900 a lost, 16000 a joins y, 20000 alive b",
             &[][..],
         ),
         ("replicas disagree", "12100 r on y, 12200 r on x", &[2]),
@@ -121,14 +105,8 @@ fn invariant_2_replicas_and_sessions_converge_after_partition() {
 
 #[test]
 fn invariant_3_restart_moves_no_room() {
-    let restart = "0 a sits x, 1000 replica dies, 1001 a lost, 3000 replica lives, 3500 a sits";
+    let restart = "0 a joins x, 1000 replica stops, 1001 a lost, 3000 replica starts, 3500 a joins";
     check(Rules::default(), &[("pin kept", &format!("{restart} x"), &[]), ("pin lost", &format!("{restart} y"), &[3])]);
-    let rules = Rules { durable_ms: 2_000, ..Rules::default() };
-    let young = "100 r on x, 2000 replica dies, 2500 replica lives, 2600 r on y";
-    check(
-        rules,
-        &[("pin not yet on disk", young, &[]), ("old enough", &young.replace("2000 replica", "2200 replica"), &[3])],
-    );
 }
 
 #[test]
@@ -136,21 +114,17 @@ fn invariant_4_draining_shard_gets_no_rooms_and_moves_need_cause() {
     let mut cases = vec![
         (
             "existing rooms and requests sent before the drain are allowed",
-            "0 r on x, 900-1100 early on x, 1000 x drains, 2000 r on x, 2000 late on y, 5000 x back, 6000 later on x",
+            "0 r on x, 900-1100 early on x, 1000 x drains, 2000 r on x, 2000 late on y",
             &[][..],
         ),
-        (
-            "new rooms",
-            "1000 x drains, 1500 late on x, 2000 y gone, 2500 later on y, 3000 y comes, 3500 last on y",
-            &[4, 4],
-        ),
+        ("new rooms", "1000 x drains, 1500 late on x, 2000 y removed, 2500 later on y", &[4, 4]),
         ("a draining shard loses its room", "0 r on x, 1000 x drains, 2000 r on y", &[4]),
-        ("move without a cause", "0 r on x, 1000 y dies, 2000 y lives, 3000 x slow 300, 12000 r on y", &[4]),
-        ("move long after the fault", "1000 x dies, 2000 x lives, 8000 r on x, 12000 r on y", &[4]),
+        ("move without a cause", "0 r on x, 1000 y stops, 2000 y starts, 12000 r on y", &[4]),
+        ("move long after the fault", "1000 x stops, 2000 x starts, 8000 r on x, 12000 r on y", &[4]),
     ];
     // Sessions on the old shard get time to notice the move.
-    let reasons = ["x dies", "x dies, 1500 x lives", "x slow 5000", "x down", "x leaves, 1200 x gone"];
-    let left = reasons.map(|reason| format!("0 a sits x, 1000 {reason}, 2000 r on y, 6000 alive a"));
+    let reasons = ["x stops", "x stops, 1500 x starts", "x stops, 1200 x removed"];
+    let left = reasons.map(|reason| format!("0 a joins x, 1000 {reason}, 2000 r on y, 6000 alive a"));
     cases.extend(left.iter().map(|history| ("move with a cause", history.as_str(), &[][..])));
     check(Rules::default(), &cases);
     assert!(left.iter().all(|history| replay(Rules::default(), history).totals.moves == 1));
@@ -165,25 +139,10 @@ fn invariant_5_full_table_refuses_only_new_rooms_with_503() {
         ("evicts a room in use", "5000 r on y", &[5]),
         ("refuses a pinned room", "10 r gets 503", &[5]),
         ("refuses with the wrong status", "10 u gets 500", &[5]),
-        ("the room's shard died", "5 x dies, 10 r gets 503", &[]),
+        ("the room's shard died", "5 x stops, 10 r gets 503", &[]),
     ] {
         check(rules, &[(what, &format!("0 r on x, 0 s on x, 0 t on x, {then}"), broken)]);
     }
-}
-
-#[test]
-fn samples_count_deltas_and_stored_violations_are_limited() {
-    let mut checker = replay(Rules::default(), "0 a sits x, 0 b sits y, 100 a lost, 200 r gets 502");
-    let point = checker.sample(500);
-    assert_eq!(point, ChaosPoint { t_ms: 500, participants: 1, splits_alive: 0, disconnects: 1, moves: 1, errors: 1 });
-    assert_eq!(checker.sample(1_000), ChaosPoint { t_ms: 1_000, participants: 1, ..ChaosPoint::default() });
-    let totals =
-        ChaosTotals { rooms: 1, sessions: 2, contacts: 2, disconnects: 1, moves: 1, splits: 1, errors: 1, refused: 0 };
-    assert_eq!(checker.totals, totals);
-
-    let rooms: Vec<_> = (0..1_500).map(|room| format!("0 {room} on x, 0 {room} on y")).collect();
-    let checker = replay(Rules::default(), &rooms.join(","));
-    assert_eq!((checker.violations.len(), checker.violations_total), (1_000, 1_500));
 }
 
 #[tokio::test]
@@ -195,4 +154,17 @@ async fn dropping_session_without_leave_counts_as_disconnect() {
     let (kept, _other) = (open_session("x", 1), open_session("y", 2));
     kept.confirmed(observer.now());
     assert_eq!((observer.totals().sessions, observer.totals().disconnects), (4, 1));
+}
+
+/// Two shards that are mistaken for replicas behave like proxies that never agree.
+#[tokio::test]
+async fn crowd_on_two_shards_is_reported_as_split() {
+    let (shards, _) = stubs(2).await.unwrap();
+    let observer = Observer::new(Rules::default());
+    let replicas = shards.iter().map(|shard| shard.addr).collect();
+    let crowd = Arc::new(Crowd { replicas, rooms: 8, participants: 3, seed: 1, observer: observer.clone() });
+
+    let _participants = crowd.start();
+    testkit::until("a violation is reported", async || !observer.violations().is_empty()).await;
+    assert_eq!(observer.violations()[0].invariant, 1);
 }

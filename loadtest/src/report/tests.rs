@@ -1,4 +1,5 @@
-use serde_json::json;
+use serde::Deserialize;
+use serde_json::{Value, json};
 
 use super::*;
 
@@ -51,19 +52,9 @@ fn comparison() -> Value {
     })
 }
 
-fn chaos(target: &str, splits: u64) -> Value {
-    let mut run = json!(ChaosRun { target: target.to_owned(), violations_total: splits, ..ChaosRun::default() });
-    run["events"] = json!([{"t_ms": 4000, "done_ms": 4100, "what": "kill replica-2"}]);
-    run["violations"] = json!([{"invariant": 1, "t_ms": 5000, "room": "café", "text": "seen on two shards"}]);
-    run
-}
-
 #[test]
-fn report_reads_objects_and_arrays_and_is_self_contained() {
-    let mut results = Results::default();
-    assert!(results.page().contains("No comparison") && results.page().contains("No chaos run"));
-    results.read(&format!("{}\n{}\n", comparison(), json!([chaos("haproxy", 7), chaos("roompin", 0)]))).unwrap();
-    let page = results.page();
+fn report_is_escaped_and_self_contained() {
+    let page = page(&[VersusRun::deserialize(comparison()).unwrap()]);
     for part in [
         "id=\"versus\"",
         "<td class=\"number good\" data-of=\"Roompin ÷ HAProxy, Kubernetes\">1.05 ×",
@@ -71,17 +62,12 @@ fn report_reads_objects_and_arrays_and_is_self_contained() {
         "A &lt;fast&gt; CPU",
         "1.2.3 &lt;beta&gt;",
         "Roompin: 0 of 12,000; HAProxy, Kubernetes: 5,800 of 12,000",
-        "<th></th><th>roompin</th><th>haproxy</th>",
-        "4.0 s: kill replica-2",
-        "invariant 1, café: seen on two shards",
     ] {
         assert!(page.contains(part), "{part}: {page}");
     }
     for outside in ["http://", "https://", "url(", "@import", "<script", "<link", "<img", "src=", "href="] {
         assert!(!page.contains(outside), "{outside}");
     }
-    assert!(results.read("{\"a\":1}").unwrap_err().to_string().contains("neither"));
-    assert!(results.read("{").is_err());
 }
 
 #[test]

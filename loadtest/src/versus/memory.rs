@@ -62,12 +62,10 @@ impl Bench {
                     tunnels: count,
                     certificate: tls.then_some(certificate),
                     rooms: 1_000,
-                    pid: Some(pid),
-                    settle: SETTLE_TIME,
                     seed,
-                    ..defaults(&[if tls { host.secure } else { host.serve }])
+                    ..TunnelPlan::new(if tls { host.secure } else { host.serve })
                 };
-                load::idle(&plan, &Arc::default()).await?
+                load::idle(&plan, pid, SETTLE_TIME, &Arc::default()).await?
             }
             Idle::Http2 | Idle::Http2Page => {
                 let (streams, answer) =

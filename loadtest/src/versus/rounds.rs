@@ -216,7 +216,7 @@ impl Bench {
 
     fn tunnel_plan(&self, host: &Host, pace: Pace) -> TunnelPlan {
         let (tunnels, message_bytes, seed) = (self.settings.tunnels, self.settings.message_bytes, self.settings.seed);
-        TunnelPlan { tunnels, rooms: tunnels, message_bytes, pace, seed, ..defaults(&[host.serve]) }
+        TunnelPlan { tunnels, rooms: tunnels, message_bytes, pace, seed, ..TunnelPlan::new(host.serve) }
     }
 
     fn request_plan(&self, host: &Host, kind: RequestKind, pace: Pace) -> RequestPlan {

@@ -93,7 +93,8 @@ impl Bench {
                 Ok(if run.errors == 0 { run.requests } else { 0 })
             };
             let round_trips = async |target| {
-                let plan = TunnelPlan { tunnels: 1, message_bytes: self.settings.message_bytes, ..defaults(&[target]) };
+                let plan =
+                    TunnelPlan { tunnels: 1, message_bytes: self.settings.message_bytes, ..TunnelPlan::new(target) };
                 let plan = TunnelPlan { certificate: Some(certificate.clone()), pace: pace.clone(), ..plan };
                 let run = load::tunnels(&plan, &Arc::default()).await?;
                 Ok(if run.errors == 0 { run.round_trips } else { 0 })

@@ -1,4 +1,4 @@
-//! Tests the JSON output of the load subcommands, and that they detect a proxy that splits rooms.
+//! Tests that the load subcommands detect a proxy that splits rooms.
 
 use std::{fs, net::SocketAddr, process::Command};
 
@@ -33,6 +33,11 @@ async fn split_rooms_fail_run() {
         tokio::time::sleep(std::time::Duration::from_millis(10)).await;
     }
 
+    let (code, run) = json(format!("conferences --target {} --rooms 30 --by websocket", a.addr)).await;
+    assert_eq!((code, &run["splits"], &run["disconnects"]), (Some(0), &0.into(), &0.into()), "{run}");
+    let (code, run) = json(format!("requests --target {} --rate 1000 --warm-up 10ms --max 100", a.addr)).await;
+    assert_eq!((code, &run["wrong_shard"]), (Some(0), &0.into()), "{run}");
+
     let line = format!("conferences --target {proxy} --rooms 60 --seed 3");
     let (code, run) = json(line.clone()).await;
     assert_eq!((code, &run["rooms"], &run["errors"]), (Some(1), &60.into(), &0.into()), "{run}");
@@ -42,60 +47,4 @@ async fn split_rooms_fail_run() {
     assert!(code == Some(1) && run["wrong_shard"].as_u64() > Some(0), "{run}");
     process.kill().unwrap();
     process.wait().unwrap();
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn successful_runs_pass_and_report_results() {
-    let stub = stub("a").await;
-    let (target, pid) = (stub.addr, std::process::id());
-    for (line, expected) in [
-        (
-            format!("conferences --target {target},{target} --rooms 30 --participants 3 --gap-ms 1 --by websocket"),
-            [("rooms", 30.into()), ("splits", 0.into()), ("window_ms", 2.into()), ("transport", "websocket".into())],
-        ),
-        (
-            format!("conferences --target {target} --rooms 3 --by post"),
-            [
-                ("rooms", 3.into()),
-                ("participants_per_room", 2.into()),
-                ("seed", 1.into()),
-                ("transport", "plain".into()),
-            ],
-        ),
-        (
-            format!("tunnels --target {target} --tunnels 8 --warm-up 10ms --max 100"),
-            [
-                ("tunnels", 8.into()),
-                ("message_bytes", 64.into()),
-                ("errors", 0.into()),
-                ("target", target.to_string().into()),
-            ],
-        ),
-        (
-            format!("requests --target {target} --rate 1000 --warm-up 10ms --max 100"),
-            [("connections", 64.into()), ("rooms", 1_000.into()), ("errors", 0.into()), ("wrong_shard", 0.into())],
-        ),
-        (
-            format!("tunnels --target {target} --tunnels 50 --idle --pid {pid} --settle 10ms"),
-            [
-                ("tunnels", 50.into()),
-                ("target", target.to_string().into()),
-                ("errors", Value::Null),
-                ("rooms", Value::Null),
-            ],
-        ),
-    ] {
-        let (code, run) = json(line.clone()).await;
-        assert_eq!(code, Some(0), "{line}: {run}");
-        for (field, value) in expected {
-            assert_eq!(run[field], value, "{line}: {run}");
-        }
-    }
-    let args = format!("conferences --target {target} --rooms 20 --by bosh");
-    let output = tokio::task::spawn_blocking(move || run(&args, &[])).await.unwrap();
-    assert!(
-        output_text(&output).contains("20 rooms of 2") && output_text(&output).contains("0 split (0.00%)"),
-        "{}",
-        output_text(&output)
-    );
 }

@@ -3,7 +3,6 @@
 #![allow(clippy::unwrap_used, reason = "this crate contains only tests and their helpers")]
 
 mod abuse;
-mod chaos;
 mod demo;
 mod load;
 mod versus;
@@ -62,10 +61,9 @@ fn proxy() -> PathBuf {
 #[test]
 fn usage_errors_exit_64_and_unavailable_targets_exit_69() {
     let dir = tempfile::tempdir().unwrap();
-    let (script, other) = (dir.path().join("script"), dir.path().join("other.json"));
-    std::fs::write(&script, "at 1s kill bill").unwrap();
+    let other = dir.path().join("other.json");
     std::fs::write(&other, "{\"rooms\":1}").unwrap();
-    let (script, other) = (script.display(), other.display());
+    let other = other.display();
     // Nothing is expected to listen on the discard port.
     let closed_port = "--target 127.0.0.1:9";
     for (line, code, words) in [
@@ -76,23 +74,14 @@ fn usage_errors_exit_64_and_unavailable_targets_exit_69() {
         ("demo --onec", 64, "--onec"),
         ("demo --duration soon", 64, "30s"),
         ("demo --once --proxy /nowhere/roompin-proxy", 69, "/nowhere/roompin-proxy"),
-        ("chaos nobody", 64, "nobody"),
-        (&format!("chaos random --script {script}"), 64, "line 1: unknown node \"bill\""),
-        ("chaos random --script /nowhere", 64, "/nowhere"),
-        ("chaos random --replicas 0", 64, "1 to 64"),
-        ("chaos random --shards 1", 64, "2 shards"),
-        ("chaos random --random 2h", 64, "3600 s"),
-        ("chaos --proxy /nowhere/roompin-proxy", 69, "/nowhere/roompin-proxy"),
         ("versus haproxy --quick --haproxy /nowhere/haproxy --proxy true", 69, ""),
         ("versus haproxy --rows nothing", 64, "WebSocket round trips"),
-        (&format!("report {other}"), 69, "other.json: this is neither"),
-        (&format!("tunnels {closed_port}"), 69, "refused"),
+        (&format!("report {other}"), 69, "other.json: not a result"),
         (&format!("requests {closed_port}"), 69, "refused"),
         (&format!("conferences {closed_port}"), 69, "refused"),
-        (&format!("tunnels {closed_port} --tunnels 3 --in-flight 4"), 64, "4 in flight over 3"),
-        ("tunnels --target localhost", 64, "--target"),
+        (&format!("requests {closed_port} --connections 3 --in-flight 4"), 64, "4 in flight over 3"),
+        ("requests --target localhost", 64, "--target"),
         (&format!("conferences {closed_port} --gap-ms 1 --window-ms 2"), 64, "--window-ms"),
-        (&format!("tunnels {closed_port} --idle"), 64, "--pid"),
     ] {
         let output = run(line, &[]);
         assert_eq!(output.status.code(), Some(code), "{line}: {}", output_text(&output));

@@ -15,12 +15,6 @@ pub(crate) async fn alone() -> RwLockWriteGuard<'static, ()> {
     MACHINE.write().await
 }
 
-/// Like [`alone`], for a test without an async runtime.
-pub(crate) fn alone_blocking() -> RwLockWriteGuard<'static, ()> {
-    raise_file_limit(OPEN_FILE_LIMIT);
-    MACHINE.blocking_write()
-}
-
 /// Takes a shared lock, which blocks only tests that need the machine exclusively.
 pub(crate) async fn shared() -> RwLockReadGuard<'static, ()> {
     raise_file_limit(OPEN_FILE_LIMIT);
