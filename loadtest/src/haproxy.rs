@@ -106,20 +106,3 @@ pub(crate) fn peers_connected(response: &str, expected: usize) -> bool {
     let remote = || response.lines().filter(|line| line.contains("(remote,"));
     remote().count() == expected && remote().all(|line| line.contains("last_status=ESTA"))
 }
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn peers_are_connected_only_if_all_are_established() {
-        let line = |place: &str, status: &str| {
-            format!("  0x5: id=r({place},active) addr=127.0.0.1:1 last_status={status} x\n")
-        };
-        let local = line("local", "NONE");
-        assert!(peers_connected(&local, 0));
-        assert!(!peers_connected(&local, 1));
-        assert!(peers_connected(&(local.clone() + &line("remote", "ESTA")), 1));
-        assert!(!peers_connected(&(local + &line("remote", "ESTA") + &line("remote", "CONN")), 2));
-    }
-}

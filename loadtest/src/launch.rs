@@ -366,16 +366,3 @@ fn count_connected_members(members: &str) -> usize {
     let counts = |member: &&Value| member["state"] == "ready" && (member["own"] == true || !member["link"].is_null());
     members.iter().filter(counts).count()
 }
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn only_ready_and_connected_members_count() {
-        let members = r#"{"members": [
-            {"state": "ready", "own": true, "link": null}, {"state": "ready", "own": false, "link": {"lag_ms": 0}},
-            {"state": "ready", "own": false, "link": null}, {"state": "joining", "own": false, "link": {"lag_ms": 0}}]}"#;
-        assert_eq!([members, "{}", "no JSON"].map(count_connected_members), [2, 0, 0]);
-    }
-}

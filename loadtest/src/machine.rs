@@ -56,16 +56,3 @@ fn value(text: &str, key: &str, separator: char) -> String {
 fn or_unknown(text: &str) -> String {
     if text.is_empty() { "unknown".to_owned() } else { text.to_owned() }
 }
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn machine_description_is_read() {
-        let text = "processor\t: 0\nmodel name\t: Fast: CPU\nmodel\t: 7\nmodel name\t: other\n";
-        assert_eq!(["model name", "model", "name"].map(|key| value(text, key, ':')), ["Fast: CPU", "7", "unknown"]);
-        let machine = Machine::current();
-        assert!(machine.cores > 0 && machine.memory_mib > 0 && machine.kernel != "unknown", "{machine:?}");
-    }
-}

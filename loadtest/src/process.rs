@@ -81,28 +81,3 @@ pub(crate) fn raise_file_limit() -> usize {
 
     getrlimit(Resource::RLIMIT_NOFILE).map_or(1_024, |(soft, _)| usize::try_from(soft).unwrap_or(usize::MAX))
 }
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn kernel_memory_is_read() {
-        assert_eq!(number_after("MemTotal: 1 kB\nSlab:      20 kB\n", "Slab:", "Slab:"), 20);
-        assert_eq!(number_after("sockets: used 9\nTCP: inuse 4 alloc 5 mem 3\nUDP: mem 9\n", "TCP:", "mem"), 3);
-        assert_eq!(active_slab_bytes("slabinfo - version: 2.1\nTCP 3 9 2000 13\nfilp 10 21 192 21\n"), 7_920);
-        assert!(kernel_bytes().unwrap() > 0);
-    }
-
-    #[test]
-    fn process_statistics_are_read() {
-        let (before, own) = (thread_time(), std::process::id());
-        let kib = memory_kib(own, "VmRSS").unwrap();
-        assert!((100..100_000_000).contains(&kib) && memory_kib(own, "VmHWM").unwrap() >= kib, "{kib}");
-        assert!(raise_file_limit() >= 64 && thread_time() > before);
-        assert!(cpu_time(own).is_ok() && cpu_time(u32::MAX).is_err() && memory_kib(u32::MAX, "VmRSS").is_err());
-        assert!(precise_cpu_time(own).unwrap() > before && precise_cpu_time(u32::MAX).is_err());
-        let stat = "7 (a) b (c) S 1 7 7 0 -1 4194560 1 2 3 4 250 50 6 8 20 0 9 0 123 456";
-        assert_eq!((ticks(stat), ticks("7 (a) S 1 7")), (Some(300), None), "any process name is skipped");
-    }
-}

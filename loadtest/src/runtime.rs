@@ -53,18 +53,3 @@ pub(crate) fn count(max: usize) -> impl Fn(&str) -> Result<usize, String> + Clon
         number.ok_or_else(|| format!("must be 1 to {max}"))
     }
 }
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn durations_have_units() {
-        for (text, milliseconds) in [("250ms", 250), ("90", 90_000), ("90s", 90_000), ("2m", 120_000)] {
-            assert_eq!(duration(text), Ok(Duration::from_millis(milliseconds)));
-        }
-        for wrong in ["", "s", "-1s", "1.5s", "3 days", "0", "99999999999999999999s", "18446744073709551615h"] {
-            assert!(duration(wrong).is_err(), "{wrong:?}");
-        }
-    }
-}

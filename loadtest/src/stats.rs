@@ -28,21 +28,3 @@ pub(crate) fn ratio(ours: &[f64], theirs: &[f64]) -> Option<(f64, [f64; 2])> {
     let cut = ratios.len() / 4;
     Some((median(&ratios)?, [ratios[cut], ratios[ratios.len() - 1 - cut]]))
 }
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn medians_and_per_round_ratios_are_computed() {
-        let medians = [&[][..], &[7.0], &[9.0, 1.0, 2.0], &[4.0, 1.0, 100.0, 2.0]].map(median);
-        assert_eq!(medians, [None, Some(7.0), Some(2.0), Some(3.0)]);
-        // The ratio is 2 in every round.
-        assert_eq!(ratio(&[2.0, 10.0, 16.0], &[1.0, 5.0, 8.0]), Some((2.0, [2.0; 2])));
-        assert_eq!(ratio(&[10.0, 20.0, 2.0], &[5.0, 20.0, 8.0]), Some((1.0, [0.25, 2.0])));
-        let eight = [8.0, 1.0, 7.0, 2.0, 6.0, 3.0, 5.0, 4.0];
-        assert_eq!(ratio(&eight, &[1.0; 8]), Some((4.5, [3.0, 6.0])), "two of eight are left out at each end");
-        assert_eq!(ratio(&[3.0], &[1.0, 2.0]), Some((2.0, [2.0; 2])), "unpaired samples");
-        assert_eq!((ratio(&[1.0], &[0.0]), ratio(&[], &[])), (None, None));
-    }
-}

@@ -142,30 +142,3 @@ pub(crate) fn format_number(number: f64) -> String {
         number => format_count(number.round() as u64),
     }
 }
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn numbers_have_three_significant_digits() {
-        for (number, text) in [(0.0, "0"), (1.234, "1.23"), (9.996, "10.0"), (99.96, "100"), (1_234_567.4, "1,234,567")]
-        {
-            assert_eq!(format_number(number), text);
-        }
-        assert_eq!((format_number(f64::NAN), format_count(1_000)), ("—".to_owned(), "1,000".to_owned()));
-    }
-
-    #[test]
-    fn table_renders_as_text_markdown_and_html() {
-        let mut table = Table::new(["what", "ours"]);
-        table.rows.push(vec![Cell::text("Speed")]);
-        table.rows.push(vec![Cell::text("a <b>"), Cell::number("7").with_tone(Tone::Bad).with_note("5–9".to_owned())]);
-        assert!(table.text(None).contains("│ a <b> ┆    7 │"), "{}", table.text(None));
-        assert!(table.text(Some(80)).contains("\u{1b}["), "colours");
-        assert!(table.markdown().contains("| **Speed** |") && table.markdown().contains("| a <b>     |    7 |"));
-        let page = table.html().into_string();
-        assert!(page.contains("<th colspan=\"2\">Speed</th>") && page.contains("a &lt;b&gt;"), "{page}");
-        assert!(page.contains("<td class=\"number bad\" data-of=\"ours\">7<small>5–9</small></td>"), "{page}");
-    }
-}

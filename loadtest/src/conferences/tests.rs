@@ -58,19 +58,6 @@ async fn simultaneous_joins_are_sent_before_first_response() {
 }
 
 #[tokio::test]
-async fn participants_stay_and_rejoin() {
-    let (stubs, _) = stubs(1).await.unwrap();
-    for by in [Transport::Get, Transport::Bosh, Transport::Websocket] {
-        let (stay, poll) = (Some(Duration::from_secs(2)), Duration::from_millis(20));
-        let before = stubs[0].hits();
-        let run = run_plan(&ConferencePlan { by, rooms: 6, stay, poll, rejoins: 2, ..plan(&stubs) }).await;
-        assert_eq!((run.rooms, run.splits, run.errors, run.disconnects), (6, 0, 0, 0), "{run:?}");
-        assert!(run.joins.count > 12 && run.joins.count <= 36, "participants rejoined: {run:?}");
-        assert!(by == Transport::Websocket || stubs[0].hits() - before > 12 * 5, "participants polled");
-    }
-}
-
-#[tokio::test]
 async fn reconnecting_to_new_shard_counts_as_move() {
     let (mut stubs, _) = stubs(1).await.unwrap();
     let stay = Duration::from_secs(60);

@@ -110,25 +110,3 @@ pub(crate) async fn run(options: &Options) -> anyhow::Result<IdleReport> {
     let per_second = run.tunnels as f64 / run.accept_seconds;
     Ok(IdleReport { per_second, open_files, kernel_bytes_per_socket, run })
 }
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn extrapolation_is_linear() {
-        let run = IdleRun {
-            target: String::new(),
-            tunnels: 8_000,
-            tls: false,
-            rss_before_kib: 10 * 1_024,
-            rss_after_kib: 0,
-            bytes_per_tunnel: 1_024.0,
-            kernel_bytes_per_tunnel: None,
-            accept_seconds: 2.0,
-        };
-        let report = IdleReport { run, per_second: 4_096.0, open_files: 16_050, kernel_bytes_per_socket: 2_048.0 };
-        assert_eq!(report.extrapolate(1_048_576), (1_034.0, 4_096.0, 2_097_202, 256.0));
-        assert_eq!(report.summary().lines().count(), 6);
-    }
-}

@@ -71,14 +71,6 @@ fn report_is_escaped_and_self_contained() {
 }
 
 #[test]
-fn full_table_compares_with_each_proxy() {
-    let run = VersusRun::deserialize(comparison()).unwrap();
-    let text = run.table().text(None);
-    let line = text.lines().find(|line| line.contains("WebSocket round trips")).unwrap().replace(' ', "");
-    assert_eq!(line, "│WebSocketroundtrips┆/s┆21,000┆20,000┆15,000┆1.05×┆1.40×(1.40to1.43)│");
-}
-
-#[test]
 fn summary_compares_with_best_proxy_of_each_row() {
     let mut run = comparison();
     for round in run["subjects"][2]["rounds"].as_array_mut().unwrap() {

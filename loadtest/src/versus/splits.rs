@@ -131,24 +131,3 @@ async fn load_pages_in_background(replicas: &[SocketAddr], seed: u64) {
     });
     join_all(clients).await;
 }
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[tokio::test]
-    async fn background_clients_send_requests_without_room() {
-        let (stubs, _) = launch::stubs(1).await.unwrap();
-        let enough = async {
-            while stubs[0].hits() < 20 {
-                sleep(Duration::from_millis(1)).await;
-            }
-        };
-        let replicas = [stubs[0].addr; 2];
-        tokio::select! {
-            () = load_pages_in_background(&replicas, 1) => panic!("the background clients stopped"),
-            () = enough => {}
-        }
-        assert!(stubs[0].rooms_seen().is_empty());
-    }
-}

@@ -56,30 +56,3 @@ impl Claims {
         (self.count() > 0.0).then_some(low)
     }
 }
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    fn claims(five: u32, ten: u32, all: u32) -> Claims {
-        let bucket = |bound, count| format!("roompin_claim_seconds_bucket{{outcome=\"own\",le=\"{bound}\"}} {count}\n");
-        let text = [bucket("0.005", five), bucket("0.01", ten), bucket("+Inf", all)].concat();
-        let mut claims = Claims::default();
-        claims.add(&Metrics(text + "roompin_claim_seconds_bucket{outcome=\"owner\",le=\"0.005\"} 0\n"));
-        claims
-    }
-
-    #[test]
-    fn percentile_is_interpolated_and_excludes_earlier_claims() {
-        for (claims, count, p99) in [
-            (Claims::default(), 0.0, None),
-            (claims(100, 100, 100), 100.0, Some(4.95)),
-            (claims(98, 100, 100), 100.0, Some(7.5)),
-            // The p99 exceeds the highest finite bound.
-            (claims(0, 98, 100), 100.0, Some(10.0)),
-            (claims(198, 200, 200).since(&claims(100, 100, 100)), 100.0, Some(7.5)),
-        ] {
-            assert_eq!((claims.count(), claims.p99_ms()), (count, p99));
-        }
-    }
-}

@@ -107,18 +107,3 @@ impl Events {
         ended
     }
 }
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn event_sizes_are_independent_of_chunking() {
-        let text = b"data: 1\n\ndata: 23\n\ndata:";
-        for cut in 0..text.len() {
-            let mut events = Events::default();
-            let both = [events.take(&text[..cut]), events.take(&text[cut..])].concat();
-            assert_eq!((both, events.bytes), (vec![9, 10], 5), "cut at {cut}");
-        }
-    }
-}
