@@ -16,6 +16,7 @@ use std::{
 use anyhow::Context;
 use clap::{Args, Parser, Subcommand};
 use futures_util::future::select_all;
+use testkit::stub::{StubOptions, StubShard};
 
 use crate::{
     conferences::{ConferencePlan, conferences},
@@ -27,7 +28,6 @@ use crate::{
     random_proxy, report,
     result::Outcome,
     runtime::{Interrupted, Usage, duration, many_threads, one_thread},
-    stub::{StubOptions, StubShard},
     versus,
 };
 

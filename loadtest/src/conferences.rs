@@ -21,16 +21,18 @@ use std::{
 use anyhow::bail;
 use futures_util::future::join_all;
 use rand::{RngExt, SeedableRng, rngs::StdRng};
+use testkit::{
+    http,
+    participant::{Connection, SessionError, Transport},
+};
 use tokio::{
     sync::Semaphore,
     time::{Instant, sleep},
 };
 
 use crate::{
-    http,
     load::{LatencyHistogram, Watch, on_thread},
-    participant::{Connection, Failure},
-    result::{ConferenceRun, Transport},
+    result::ConferenceRun,
     runtime::one_thread,
 };
 use participant::Participant;
@@ -119,7 +121,7 @@ impl Totals {
         self.joined == 0 && self.errors > MAX_INITIAL_ERRORS
     }
 
-    fn failed(&mut self, error: &Failure) {
+    fn failed(&mut self, error: &SessionError) {
         tracing::debug!(%error, "participant failed");
         self.errors += 1;
         self.last_error = error.to_string();
@@ -195,7 +197,7 @@ impl Runner<'_> {
 
     /// Returns an idle connection to a replica, or opens a new one. Unless the transport is WebSocket, a warm-up
     /// request is sent on a new connection, so that the replica opens an upstream connection too.
-    async fn take(&self, target: usize) -> Result<Socket, Failure> {
+    async fn take(&self, target: usize) -> Result<Socket, SessionError> {
         loop {
             let idle = self.idle.borrow_mut()[target].pop();
             match idle {

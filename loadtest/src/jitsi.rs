@@ -18,12 +18,11 @@ pub(crate) mod jicofo;
 use std::time::Duration;
 
 use clap::Args;
+use testkit::xmpp::{self, Stream};
 use tokio::{
     net::TcpStream,
     time::{sleep, timeout},
 };
-
-use crate::xmpp::{self, Stream};
 
 const LOGIN_TIMEOUT: Duration = Duration::from_secs(5);
 const RETRY_DELAY: Duration = Duration::from_secs(1);

@@ -36,16 +36,18 @@ use rand::{RngExt, SeedableRng, rngs::StdRng};
 use rustls::client::Resumption;
 pub(crate) use tasks::IdlePlan;
 use tasks::WARM_CONNECTIONS;
+use testkit::{
+    frame::EchoMessage,
+    http::{ShardId, get, get_and_close, handshake, post},
+    stub::{RESPONSE_SIZE_PARAM, presence},
+};
 pub(crate) use watch::{Watch, on_thread};
 
 pub use crate::process::cpu_time;
 use crate::{
-    frame::EchoMessage,
-    http::{ShardId, get, get_and_close, handshake, post},
     process::{kernel_bytes, memory_kib, raise_file_limit},
     result::{IdleRun, Mode, RequestRun, TunnelRun},
     runtime::{Usage, one_thread},
-    stub::{RESPONSE_SIZE_PARAM, presence},
 };
 
 /// Default timeout for one connection attempt, handshake or request.

@@ -2,8 +2,8 @@
 //!
 //! The suffix of a field's name gives its unit.
 
-use clap::ValueEnum;
 use serde::{Deserialize, Serialize};
+use testkit::participant::Transport;
 
 /// The result of a command.
 pub(crate) trait Outcome: Serialize {
@@ -51,22 +51,6 @@ pub(crate) enum Mode {
         /// Messages per second, over all connections.
         per_second: f64,
     },
-}
-
-/// The transport with which participants join a conference.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, ValueEnum, Serialize, Deserialize)]
-#[serde(rename_all = "lowercase")]
-pub enum Transport {
-    /// A WebSocket
-    Websocket,
-    /// A BOSH session
-    Bosh,
-    /// One GET of /http-bind
-    #[serde(rename = "plain")]
-    Get,
-    /// One POST to /http-bind
-    #[serde(rename(serialize = "plain"))]
-    Post,
 }
 
 /// Results of measuring round trips through tunnels.

@@ -33,6 +33,7 @@ pub(crate) use options::Options;
 use result::{KeyType, RequestKind, Settings, SubjectRun, VersusRun};
 use subjects::{BASELINE_ID, Subject};
 use tempfile::NamedTempFile;
+use testkit::stub::FEED_KEY;
 use workloads::{Idle, SMALL, Workload};
 
 use self::options::SHARDS;
@@ -44,7 +45,6 @@ use crate::{
     load::tls,
     machine::{Machine, cpu_features},
     progress::Progress,
-    stub::FEED_KEY,
 };
 
 /// The glibc setting that Roompin applies to itself on AMD processors, where it speeds up large copies. The other

@@ -2,8 +2,8 @@
 
 use std::{path::Path, sync::Arc};
 
-use loadtest::xmpp;
 use rustls::pki_types::{CertificateDer, pem::PemObject as _};
+use testkit::xmpp;
 use tokio::net::TcpStream;
 use tokio_rustls::{TlsConnector, client::TlsStream};
 

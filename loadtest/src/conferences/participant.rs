@@ -2,13 +2,10 @@
 
 use std::{sync::Arc, time::Duration};
 
+use testkit::participant::{Session, SessionError, Transport};
 use tokio::time::{Instant, sleep_until};
 
 use super::{Room, Socket};
-use crate::{
-    participant::{Failure, Session},
-    result::Transport,
-};
 
 /// Range of the random delay before a participant retries after a failure.
 const RETRY_DELAY: (Duration, Duration) = (Duration::from_millis(200), Duration::from_secs(1));
@@ -55,7 +52,7 @@ impl Participant<'_> {
                 }
                 self.stay(&mut session, leave_times.pop().unwrap_or(self.ends)).await?;
                 runner.release(self.target, session.leave().await, open);
-                Ok::<_, Failure>(None)
+                Ok::<_, SessionError>(None)
             };
             let stayed = stayed.await;
             let now = Instant::now();
@@ -86,7 +83,7 @@ impl Participant<'_> {
     }
 
     /// Polls the shard at random intervals until `until`.
-    async fn stay(&self, session: &mut Session, until: Instant) -> Result<(), Failure> {
+    async fn stay(&self, session: &mut Session, until: Instant) -> Result<(), SessionError> {
         let (by, poll) = (self.room.runner.plan.by, self.room.runner.plan.poll);
         loop {
             let next = Instant::now() + self.room.between(poll / 2, poll * 3 / 2);

@@ -3,10 +3,11 @@
 use std::{net::SocketAddr, time::Duration};
 
 use clap::Args;
+use testkit::participant::Transport;
 
 use crate::{
     load::{check, check_counts, check_files, check_time},
-    result::{ConferenceRun, Transport},
+    result::ConferenceRun,
     runtime::{Usage, duration},
 };
 

@@ -1,8 +1,9 @@
 use hyper::StatusCode;
+use testkit::stub::StubShard;
 use tokio::time::timeout;
 
 use super::*;
-use crate::{launch::stubs, load::defaults, runtime::Usage, stub::StubShard};
+use crate::{launch::stubs, load::defaults, runtime::Usage};
 
 fn plan(targets: &[StubShard]) -> ConferencePlan {
     let targets: Vec<_> = targets.iter().map(|stub| stub.addr).collect();

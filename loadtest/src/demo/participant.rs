@@ -9,14 +9,13 @@ use std::{
 
 use parking_lot::Mutex;
 use rand::{RngExt, SeedableRng, rngs::StdRng};
+use testkit::{
+    crowd::spellings,
+    participant::{Connection, Session, SessionError, Transport},
+};
 use tokio::{task::JoinSet, time::sleep};
 
 use super::meetings::Meetings;
-use crate::{
-    crowd::spellings,
-    participant::{Connection, Failure, Session},
-    result::Transport,
-};
 
 const ROOMS: [&str; 8] = ["Café", "Stand-up", "Großküche", "会議室", "All-Hands", "Señorío", "Команда", "retro_42"];
 const ROOM_SIZE: RangeInclusive<usize> = 3..=6;
@@ -67,7 +66,7 @@ impl Participant {
     }
 
     /// Joins the room, and exchanges messages until the connection breaks. Fails only if it cannot join.
-    async fn attend(&self) -> Result<(), Failure> {
+    async fn attend(&self) -> Result<(), SessionError> {
         let (proxy, connection) = self.connect().await?;
         let mut session = Session::join(connection, Transport::Websocket, &self.spelling).await?;
         for response in JOIN_RESPONSES {
@@ -87,7 +86,7 @@ impl Participant {
     }
 
     /// Connects to either proxy, as a browser does if DNS has both addresses.
-    async fn connect(&self) -> Result<(usize, Connection), Failure> {
+    async fn connect(&self) -> Result<(usize, Connection), SessionError> {
         let first = self.id % 2;
         let second = 1 - first;
 

@@ -10,12 +10,10 @@ use std::{
 
 use anyhow::{Context, bail};
 use serde_json::Value;
+use testkit::stub::FEED_KEY;
 use tokio::process::Command;
 
-use crate::{
-    launch::{Child, Fleet, Host, Proxy, READY_TIMEOUT, Shard, ShardState, reserve_port, stub_process},
-    stub::FEED_KEY,
-};
+use crate::launch::{Child, Fleet, Host, Proxy, READY_TIMEOUT, Shard, ShardState, reserve_port, stub_process};
 
 pub(super) const PROXIES: [&str; 2] = ["proxy-1", "proxy-2"];
 const SHARDS: usize = 3;

@@ -17,6 +17,10 @@ use axum::{
 };
 use clap::Args;
 use serde_json::{Value, json};
+use testkit::{
+    stub::ice,
+    xmpp::{self, Stream, signal, xml::Element},
+};
 use tokio::{
     net::{TcpListener, TcpStream, UdpSocket},
     sync::Mutex,
@@ -24,10 +28,6 @@ use tokio::{
 };
 
 use super::{Brewery, split};
-use crate::{
-    stub::ice,
-    xmpp::{self, Stream, signal, xml::Element},
-};
 
 /// Interval at which the real bridge sends its XMPP presence. Jicofo's view of a bridge lags by up to this time.
 const PRESENCE_INTERVAL: Duration = Duration::from_secs(5);

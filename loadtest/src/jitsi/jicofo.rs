@@ -7,13 +7,13 @@ use std::{collections::BTreeMap, convert::Infallible, sync::Arc};
 use axum::{Json, Router, routing::get};
 use clap::Args;
 use serde_json::{Value, json};
+use testkit::xmpp::{self, Stream, signal, xml::Element};
 use tokio::{
     net::{TcpListener, TcpStream},
     sync::Mutex,
 };
 
 use super::{Brewery, split};
-use crate::xmpp::{self, Stream, signal, xml::Element};
 
 const FOCUS: &str = "focus";
 

@@ -8,8 +8,9 @@ use std::{
     thread,
 };
 
+use testkit::netns::Netns;
+
 use super::ports::pick;
-use crate::netns::Netns;
 
 /// The addresses and network namespace of one replica or shard.
 #[derive(Clone, Debug)]

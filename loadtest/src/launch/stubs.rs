@@ -5,10 +5,10 @@ use std::{
     net::{Ipv4Addr, SocketAddr},
 };
 
+use testkit::stub::StubShard;
 use tokio::process::Command;
 
 use super::{Child, READY_TIMEOUT, Shard, ShardState};
-use crate::stub::StubShard;
 
 /// Starts stub shards in this process, and returns them with their entries for the proxy configuration.
 pub(crate) async fn stubs(count: usize) -> anyhow::Result<(Vec<StubShard>, Vec<Shard>)> {

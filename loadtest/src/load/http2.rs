@@ -9,6 +9,7 @@ use h2::client::{Builder, SendRequest};
 use hyper::{HeaderMap, Request, header::HeaderValue};
 use rand::{RngExt, SeedableRng, rngs::StdRng};
 use rustls::ClientConfig;
+use testkit::{http::Shards, stub::SHARD_HEADER};
 
 use super::{
     Placements, RequestPlan, Watch, check_files, on_thread, request_target,
@@ -16,10 +17,8 @@ use super::{
     tls,
 };
 use crate::{
-    http::Shards,
     result::{IdleRun, Mode, RequestRun},
     runtime::one_thread,
-    stub::SHARD_HEADER,
 };
 
 pub(super) const ALPN: &[u8] = b"h2";

@@ -14,6 +14,14 @@ use hyper::{
     header::{CONTENT_ENCODING, HeaderValue},
 };
 use rustls::{ClientConfig, client::Resumption};
+use testkit::{
+    http::Shards,
+    stub::{
+        SHARD_HEADER,
+        application::{FILES, File},
+    },
+    xmpp,
+};
 use tokio::net::TcpStream;
 use tokio_rustls::client::TlsStream;
 use tokio_tungstenite::{
@@ -22,16 +30,7 @@ use tokio_tungstenite::{
 };
 
 use super::{Placements, RequestPlan, Watch, http2, on_thread, room_name, tasks, tls};
-use crate::{
-    http::Shards,
-    result::RequestRun,
-    runtime::one_thread,
-    stub::{
-        SHARD_HEADER,
-        application::{FILES, File},
-    },
-    xmpp,
-};
+use crate::{result::RequestRun, runtime::one_thread};
 
 /// Sizes and numbers of the queries, presences and session descriptions with which a client enters a room.
 const STANZAS: [(&str, usize, usize); 3] = [("iq", 300, 12), ("presence", 800, 6), ("iq", 8_000, 2)];

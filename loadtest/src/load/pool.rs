@@ -10,14 +10,14 @@ use std::{
 
 use anyhow::anyhow;
 use rustls::ClientConfig;
+use testkit::{
+    frame::EchoMessage,
+    http::{Reader, ShardId, Shards},
+};
 
 use super::{
     Watch,
     reactor::{Reactor, Ready, Socket, scratch},
-};
-use crate::{
-    frame::EchoMessage,
-    http::{Reader, ShardId, Shards},
 };
 
 /// Interval between checks for timeouts and closed connections.

@@ -1,10 +1,11 @@
 use std::net::SocketAddr;
 
 use hyper::StatusCode;
+use testkit::stub::StubShard;
 use tokio::time::{sleep, timeout};
 
 use super::*;
-use crate::{launch::stubs, stub::StubShard};
+use crate::launch::stubs;
 
 const SHORT: Duration = Duration::from_millis(300);
 const LONG: Duration = Duration::from_secs(30);

@@ -12,6 +12,7 @@ use std::{
 use anyhow::{Context, ensure};
 use nix::sys::socket::{setsockopt, sockopt::RcvBuf};
 use rustls::ClientConfig;
+use testkit::stub::ice::MEDIA;
 use tokio::{
     io::{AsyncReadExt, AsyncWriteExt},
     net::{TcpStream, UdpSocket},
@@ -26,7 +27,6 @@ use super::{
 use crate::{
     result::{IdleRun, TunnelRun},
     runtime::one_thread,
-    stub::ice::MEDIA,
 };
 
 const MAGIC_COOKIE: u32 = 0x2112_a442;

@@ -15,13 +15,13 @@ use clap::Args;
 use futures_util::future::try_join_all;
 use nix::sys::signal::Signal;
 use serde::Serialize;
+use testkit::participant::Connection;
 use tokio::time::{Instant, sleep};
 
 use super::Budget;
 use crate::{
     launch::{self, Fleet, Proxy, Replica, Shard, default_binary, loopback_hosts, stubs},
     load::{self, Pace, RequestPlan, Watch, defaults, room_name},
-    participant::Connection,
     process::memory_kib,
     result::{Outcome, RequestRun},
     runtime::{count, duration},

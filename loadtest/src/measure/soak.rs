@@ -8,13 +8,14 @@ use std::{net::SocketAddr, path::PathBuf, sync::Arc, time::Duration};
 use clap::Args;
 use futures_util::future::try_join_all;
 use serde::Serialize;
+use testkit::participant::Transport;
 use tokio::time::{Instant, interval, sleep};
 
 use crate::{
     conferences::{ConferencePlan, conferences},
     launch::{self, Fleet, Proxy, Replica, default_binary, loopback_hosts, stubs},
     load::{Watch, defaults},
-    result::{ConferenceRun, Outcome, Transport},
+    result::{ConferenceRun, Outcome},
 };
 use leaks::{Sample, Trend};
 

@@ -19,6 +19,7 @@ use nix::sys::socket::{
 };
 use serde::Serialize;
 use tempfile::TempDir;
+use testkit::stub::ice::{MEDIA, Peer};
 use tokio::{process::Command, time::sleep};
 
 use super::{
@@ -30,7 +31,6 @@ use crate::{
     result::Outcome,
     runtime::{count, duration},
     stats::{median, ratio},
-    stub::ice::{MEDIA, Peer},
     table::{Cell, Table, format_number},
 };
 

@@ -1,5 +1,7 @@
 //! Formats a comparison as a table of all results, and counts its failures.
 
+use testkit::stub::presence::BURST_STANZAS;
+
 use super::{
     result::{CoreUse, Measured, Round, Settings, ShardChange, ShardChangeRun, SubjectRun, VersusRun},
     splits::{GAPS_MS, REPLICAS},
@@ -8,7 +10,6 @@ use super::{
 use crate::{
     result::{IdleRun, Latency, RequestRun, TunnelRun},
     stats::{median, ratio},
-    stub::presence::BURST_STANZAS,
     table::{Cell, Table, Tone, format_count, format_number},
 };
 

@@ -7,14 +7,11 @@ use std::{net::SocketAddr, time::Duration};
 
 use anyhow::bail;
 use futures_util::{StreamExt, TryStreamExt, stream};
+use testkit::participant::{Connection, Session, SessionError, Transport};
 use tokio::time::{Instant, sleep};
 
 use super::result::{ShardChange, ShardChangeRun};
-use crate::{
-    launch::{Fleet, READY_TIMEOUT, Replica, Shard, ShardState},
-    participant::{Connection, Failure, Session},
-    result::Transport,
-};
+use crate::launch::{Fleet, READY_TIMEOUT, Replica, Shard, ShardState};
 
 /// Maximum number of conferences, each of which holds a socket.
 const MAX_ROOMS: usize = 1_000;
@@ -63,7 +60,7 @@ pub(super) async fn measure(
 
         let is_split = async |room: usize, mut first: Session| {
             let second = join(room, room + 1).await?;
-            Ok::<_, Failure>(first.confirm().await? != second.shard)
+            Ok::<_, SessionError>(first.confirm().await? != second.shard)
         };
         let outcomes = stream::iter(first).enumerate().map(|(room, first)| is_split(room, first));
         let outcomes: Vec<bool> = outcomes.buffered(CONCURRENT_JOINS).try_collect().await?;

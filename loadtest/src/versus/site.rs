@@ -5,6 +5,7 @@
 use std::{fs, net::SocketAddr, path::Path, sync::Arc, time::Duration};
 
 use anyhow::{Context, ensure};
+use testkit::stub::application::FILES;
 use tokio::{process::Command, time::sleep};
 
 use super::{
@@ -20,7 +21,6 @@ use crate::{
     load::{self, Pace, RequestPlan, TunnelPlan, defaults, join},
     process::precise_cpu_time,
     stats::median,
-    stub::application::FILES,
     table::{Cell, Table, format_number},
 };
 

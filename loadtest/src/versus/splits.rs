@@ -5,6 +5,7 @@ use std::{net::SocketAddr, sync::Arc, time::Duration};
 use anyhow::Context;
 use futures_util::future::join_all;
 use rand::{RngExt, SeedableRng, rngs::StdRng};
+use testkit::participant::Connection;
 use tokio::time::sleep;
 
 use super::{
@@ -16,7 +17,6 @@ use crate::{
     conferences::{ConferencePlan, conferences},
     launch::{self, Replica, Shard},
     load::defaults,
-    participant::Connection,
 };
 
 /// Gaps between the two joins, in milliseconds.

@@ -1,7 +1,8 @@
 //! The workloads of a comparison and the labels of their rows.
 
+use testkit::stub::StubShard;
+
 use super::result::{KeyType, RequestKind};
-use crate::stub::StubShard;
 
 /// A GET request with a minimal response.
 pub(super) const SMALL: RequestKind = RequestKind {

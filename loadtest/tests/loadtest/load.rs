@@ -2,7 +2,8 @@
 
 use std::{fs, net::SocketAddr, process::Command};
 
-use loadtest::stub::StubShard;
+use testkit::stub::StubShard;
+
 use serde_json::Value;
 
 use super::{LOADTEST, output_text, run};

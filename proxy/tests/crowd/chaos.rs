@@ -5,13 +5,13 @@
 use std::{env, sync::Arc, time::Duration};
 
 use futures_util::future::join_all;
-use loadtest::{
+use rand::{RngExt, SeedableRng, rngs::StdRng, seq::SliceRandom};
+use serde_json::Value;
+use testkit::{
     crowd::{Crowd, FLOOD_CONCURRENCY},
     observer::{FaultEvent, Observer, Rules},
     stub::StubShard,
 };
-use rand::{RngExt, SeedableRng, rngs::StdRng, seq::SliceRandom};
-use serde_json::Value;
 use tokio::time::sleep;
 
 use crate::support::{

@@ -11,7 +11,7 @@ pub(crate) mod turn;
 
 use std::{net::SocketAddr, time::Duration};
 
-use loadtest::stub::ice::{MEDIA, Peer};
+use testkit::stub::ice::{MEDIA, Peer};
 
 use crate::support::{Port, TestProxy};
 

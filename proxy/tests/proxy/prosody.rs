@@ -14,4 +14,4 @@ pub(crate) mod resumption;
 pub(crate) mod session;
 mod subtitles;
 
-use loadtest::xmpp::xml;
+use testkit::xmpp::xml;

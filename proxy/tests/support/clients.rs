@@ -10,8 +10,8 @@ use std::{
     time::Duration,
 };
 
-use loadtest::stub::SHARD_HEADER;
 use rand::{RngExt, SeedableRng, rngs::StdRng};
+use testkit::stub::SHARD_HEADER;
 use tokio::{task::JoinSet, time::sleep};
 
 use super::{

@@ -7,9 +7,9 @@ use std::{
     path::{Path, PathBuf},
 };
 
-use loadtest::stub::StubShard;
 use serde_json::Value;
 use tempfile::TempDir;
+use testkit::stub::StubShard;
 
 use super::{Port, TestProxy, fixed, poll_until, stub, until};
 

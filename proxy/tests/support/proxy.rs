@@ -11,8 +11,8 @@ use std::{
 };
 
 use futures_util::StreamExt;
-use loadtest::stub::{SHARD_HEADER, StubShard};
 use serde_json::Value;
+use testkit::stub::{SHARD_HEADER, StubShard};
 
 use super::{
     Metrics, Port, Process, Tunnel, poll_until,

@@ -10,7 +10,8 @@ use std::{
     },
 };
 
-use loadtest::stub::StubShard;
+use testkit::stub::StubShard;
+
 use tokio::{io::AsyncWriteExt, net::TcpListener, task::JoinSet};
 
 use super::wire::Wire;

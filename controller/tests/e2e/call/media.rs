@@ -3,7 +3,7 @@
 use std::{fmt, net::SocketAddr, time::Duration};
 
 use anyhow::{Context as _, ensure};
-use loadtest::stub::ice;
+use testkit::stub::ice;
 use tokio::{
     net::UdpSocket,
     sync::watch,

@@ -5,7 +5,7 @@ use std::{collections::BTreeMap, time::Duration};
 
 use anyhow::{Context as _, anyhow, ensure};
 use futures_util::future::BoxFuture;
-use loadtest::xmpp::{self, xml::Element};
+use testkit::xmpp::{self, xml::Element};
 use tokio::{
     sync::{oneshot, watch},
     task::JoinSet,

@@ -3,7 +3,7 @@
 use std::{collections::VecDeque, time::Duration};
 
 use anyhow::{Context as _, bail};
-use loadtest::xmpp::{StreamEnded, xml::Element};
+use testkit::xmpp::{StreamEnded, xml::Element};
 use tokio::time::{Instant, sleep, timeout};
 
 use crate::ingress::{Ingress, Stream};

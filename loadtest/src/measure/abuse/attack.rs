@@ -3,6 +3,7 @@
 use std::{io, net::SocketAddr, sync::Arc, time::Duration};
 
 use clap::ValueEnum;
+use testkit::http::{get, handshake};
 use tokio::{
     io::{AsyncReadExt, AsyncWriteExt},
     net::{TcpSocket, TcpStream},
@@ -12,10 +13,7 @@ use tokio::{
 };
 
 use super::faulty_shard::{SILENT_ROOM, SLOW_ROOM, STREAMING_ROOM};
-use crate::{
-    http::{get, handshake},
-    load,
-};
+use crate::load;
 
 /// A kind of misbehaviour.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]

@@ -7,6 +7,7 @@ use bytes::Bytes;
 use futures_util::{SinkExt, StreamExt, future::try_join_all};
 use h2::client::SendRequest;
 use hyper::{Request, header::HeaderValue};
+use testkit::stub::{RESPONSE_SIZE_PARAM, SHARD_HEADER};
 use tokio::net::TcpStream;
 use tokio_tungstenite::{
     WebSocketStream, client_async,
@@ -14,7 +15,6 @@ use tokio_tungstenite::{
 };
 
 use super::greedy::{Target, connect};
-use crate::stub::{RESPONSE_SIZE_PARAM, SHARD_HEADER};
 
 /// A participant's WebSocket.
 pub(super) struct Call {

@@ -8,6 +8,7 @@ use std::{
 
 use futures_util::future::join_all;
 use serde::Serialize;
+use testkit::netns;
 use tokio::time::{sleep, timeout};
 
 use super::{
@@ -16,7 +17,6 @@ use super::{
 };
 use crate::{
     launch::{Network, Proxy},
-    netns,
     table::{Cell, Table},
 };
 

@@ -11,6 +11,7 @@ use std::{
 use clap::{Args, ValueEnum};
 use futures_util::future::{join_all, try_join_all};
 use serde::Serialize;
+use testkit::netns::hub;
 use tokio::{
     sync::mpsc,
     task::JoinSet,
@@ -25,7 +26,6 @@ use super::{
 use crate::{
     haproxy,
     launch::{Host, Network, Proxy},
-    netns::hub,
     runtime::{count, duration},
     table::{Cell, Table},
 };

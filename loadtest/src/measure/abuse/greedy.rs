@@ -10,18 +10,18 @@ use std::{
 use anyhow::ensure;
 use clap::ValueEnum;
 use futures_util::future::BoxFuture;
+use testkit::{
+    frame::{self, FIN, TEXT},
+    http::{self, Reader, Shards},
+    stub::{HOLD_PARAM, RESPONSE_SIZE_PARAM},
+};
 use tokio::{
     io::{AsyncReadExt, AsyncWriteExt},
     net::{TcpSocket, TcpStream},
 };
 use tokio_rustls::{TlsConnector, client::TlsStream};
 
-use crate::{
-    frame::{self, FIN, TEXT},
-    http::{self, Reader, Shards},
-    launch::Host,
-    stub::{HOLD_PARAM, RESPONSE_SIZE_PARAM},
-};
+use crate::launch::Host;
 
 /// The room that the greedy clients share with a running call.
 pub(super) const SHARED_ROOM: &str = "call-0";

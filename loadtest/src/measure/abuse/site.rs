@@ -2,11 +2,12 @@
 
 use std::{any::Any, net::Ipv4Addr, sync::Arc};
 
+use testkit::netns::{self, hub};
+
 use super::{cgroup::Cgroup, greedy::Target};
 use crate::{
     launch::{self, Fleet, Host, Proxy, Replica},
     load::tls::client_config,
-    netns::{self, hub},
     process,
 };
 

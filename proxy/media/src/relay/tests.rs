@@ -2,10 +2,10 @@
 
 use std::{ops::Range, time::Duration};
 
-use loadtest::stub::ice::{Peer, request, success};
 use proxy_routing::fixtures::NOW;
 use router_core::media::Bounds;
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
+use testkit::stub::ice::{Peer, request, success};
 
 use super::*;
 

@@ -139,10 +139,10 @@ fn escape(text: &str) -> String {
 
 #[cfg(test)]
 mod tests {
-    use loadtest::xmpp::xml::Element;
     use proptest::prelude::*;
     use proxy_http::tunnel::frames::text_of;
     use router_core::room::{Request, Target, classify};
+    use testkit::xmpp::xml::Element;
 
     use super::*;
     use crate::xmpp::observer::tests::{

@@ -2,12 +2,10 @@
 
 use std::{fmt::Write as _, net::SocketAddr};
 
-use loadtest::{
-    haproxy::{CONSISTENT_HASH, KUBERNETES, TemplateValues, render, send_command},
-    stub::StubShard,
-};
+use loadtest::haproxy::{CONSISTENT_HASH, KUBERNETES, TemplateValues, render, send_command};
 use serde_json::Value;
 use tempfile::TempDir;
+use testkit::stub::StubShard;
 
 use crate::support::{
     Port, Process, TestProxy,

@@ -2,11 +2,9 @@
 
 use std::{net::SocketAddr, path::Path};
 
-use loadtest::{
-    haproxy::send_command,
-    stub::{SHARD_HEADER, StubShard},
-};
+use loadtest::haproxy::send_command;
 
+use testkit::stub::{SHARD_HEADER, StubShard};
 use tokio::{
     io::{AsyncReadExt, AsyncWriteExt},
     net::TcpStream,

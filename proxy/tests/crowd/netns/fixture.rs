@@ -8,7 +8,7 @@ use std::{
 };
 
 use jiff::Timestamp;
-use loadtest::{
+use testkit::{
     netns::{Netns, hub, netem::Netem},
     stub::StubShard,
 };

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use loadtest::netns::netem::Impairment;
+use testkit::netns::netem::Impairment;
 
 use super::fixture::{NetnsCluster, with_netns_cluster};
 use crate::support::clients::Placements;

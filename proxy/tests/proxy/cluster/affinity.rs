@@ -1,8 +1,8 @@
 //! Every request that a browser makes for a room reaches the same shard, whichever replica receives it.
 
-use loadtest::stub::SHARD_HEADER;
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use rand::{RngExt, SeedableRng, rngs::StdRng, seq::SliceRandom};
+use testkit::stub::SHARD_HEADER;
 
 use crate::support::{Tunnel, cluster::TestCluster, fixed_with, proxy::client, until};
 

@@ -1,6 +1,6 @@
 //! An operator's command to one replica takes effect on all replicas.
 
-use loadtest::stub::{StubOptions, StubShard};
+use testkit::stub::{StubOptions, StubShard};
 
 use crate::{
     health::run,

@@ -7,7 +7,8 @@ mod two_machines;
 
 use std::collections::BTreeMap;
 
-use loadtest::stub::ice::request;
+use testkit::stub::ice::request;
+
 use serde_json::{Map, Value, json};
 
 use super::machine::Machine;

@@ -4,8 +4,8 @@
 use std::{collections::BTreeMap, fs, net::SocketAddr, process::Command};
 
 use futures_util::future::join_all;
-use loadtest::stub::StubShard;
 use serde_json::Value;
+use testkit::stub::StubShard;
 use tokio::net::TcpStream;
 
 use crate::{

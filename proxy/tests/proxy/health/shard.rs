@@ -85,7 +85,7 @@ impl Shard {
         let directory = tempfile::tempdir().unwrap();
         let root = directory.path().to_owned();
         let port = Port::reserve();
-        let site = format!("; add_header {} {name}; {site}", loadtest::stub::SHARD_HEADER)
+        let site = format!("; add_header {} {name}; {site}", testkit::stub::SHARD_HEADER)
             .replace("PROSODY", &prosody.address().to_string());
         let nginx = nginx_with(directory, port.address(), prosody.address(), &site).await;
 

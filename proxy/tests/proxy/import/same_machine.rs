@@ -2,7 +2,7 @@
 
 use std::{fs, net::SocketAddr};
 
-use loadtest::stub::StubShard;
+use testkit::stub::StubShard;
 
 use super::{Imported, site::Site, until_ctl_haproxy};
 use crate::support::{

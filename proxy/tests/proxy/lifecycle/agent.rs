@@ -1,6 +1,6 @@
 //! HAProxy's agent check protocol against a stub agent, and its effect on `/v1/shards`.
 
-use loadtest::stub::{StubOptions, StubShard};
+use testkit::stub::{StubOptions, StubShard};
 
 use crate::support::{TestProxy, proxy::rooms, stub};
 

@@ -3,6 +3,8 @@
 
 use std::{collections::BTreeMap, time::Duration};
 
+use testkit::stub::StubShard;
+
 use crate::support::{
     TestProxy,
     cluster::TestCluster,
@@ -12,7 +14,6 @@ use crate::support::{
     stub, until,
 };
 use crate::upgrade::upgrades::{UPGRADE_SOCKET, Upgrades};
-use loadtest::stub::StubShard;
 
 const SERVICE: &str = "_http._tcp.web.test";
 const HOLD_DOWN: Duration = Duration::from_secs(5);

@@ -3,7 +3,8 @@
 
 use std::{net::TcpListener, time::Duration};
 
-use loadtest::stub::StubShard;
+use testkit::stub::StubShard;
+
 use tokio::{
     net::TcpStream,
     time::{Instant, timeout},

@@ -1,7 +1,8 @@
 //! Reloading on SIGHUP or through the API: reloadable settings apply immediately, and an invalid file changes nothing.
 
+use testkit::stub::StubShard;
+
 use crate::support::{Metrics, Port, TestProxy, fixed, proxy::rooms, stub};
-use loadtest::stub::StubShard;
 use serde_json::{Value, json};
 
 #[tokio::test]

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use loadtest::stub::StubShard;
+use testkit::stub::StubShard;
 
 use crate::support::{
     Port, TestProxy,

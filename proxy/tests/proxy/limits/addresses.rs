@@ -4,8 +4,8 @@
 use std::net::{SocketAddr, TcpStream, UdpSocket};
 
 use futures_util::future::join_all;
-use loadtest::stub::StubShard;
 use socket2::{Domain, Socket, Type};
+use testkit::stub::StubShard;
 
 use crate::support::{
     TestProxy,

@@ -2,7 +2,8 @@
 
 use std::fs;
 
-use loadtest::stub::ice::Peer;
+use testkit::stub::ice::Peer;
+
 use tokio::net::TcpListener;
 
 use super::addresses::DeadPort;

@@ -2,9 +2,11 @@
 
 use std::{fs, process::Command, time::Duration};
 
-use loadtest::stub::ice::{MEDIA, request, success};
 use serde_json::json;
-use testkit::{Cluster, ControlPlane, MERGE};
+use testkit::{
+    Cluster, ControlPlane, MERGE,
+    stub::ice::{MEDIA, request, success},
+};
 
 use super::Router;
 use crate::{

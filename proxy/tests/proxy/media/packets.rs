@@ -1,6 +1,6 @@
 //! Forwarding and dropping of media packets, and how both are reported to operators.
 
-use loadtest::stub::ice::{MEDIA, Peer, request, success};
+use testkit::stub::ice::{MEDIA, Peer, request, success};
 
 use super::{Router, namespace::isolated};
 use crate::{operators::ctl::ctl_text, page::browser::Browser, support::until};

@@ -3,8 +3,8 @@
 use std::sync::{Arc, Mutex};
 
 use axum::{http::StatusCode, routing::get};
-use loadtest::stub::ice::Peer;
 use serde_json::json;
+use testkit::stub::ice::Peer;
 use tokio::net::TcpListener;
 
 use super::Router;

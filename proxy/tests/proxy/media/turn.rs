@@ -8,8 +8,8 @@ mod site;
 use std::{fs, path::Path, time::Duration};
 
 use futures_util::future::join_all;
-use loadtest::stub::ice::Peer;
 use serde_json::{Value, json};
+use testkit::stub::ice::Peer;
 use tokio::time::{Instant, sleep};
 
 use self::{

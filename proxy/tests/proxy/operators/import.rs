@@ -22,7 +22,7 @@ async fn shards<const N: usize>(files: &[(&str, &str)], paths: [&str; N]) -> [St
     let stubs = [stub("aa").await, stub("ab").await, stub("ac").await];
     let directory = tempfile::tempdir().unwrap();
     for (name, text) in files {
-        let put = |text: String, stub: &loadtest::stub::StubShard| {
+        let put = |text: String, stub: &testkit::stub::StubShard| {
             text.replace(&stub.name.to_uppercase(), &stub.addr.to_string())
         };
         fs::write(directory.path().join(name), stubs.iter().fold((*text).to_owned(), put)).unwrap();

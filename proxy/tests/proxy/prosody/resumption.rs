@@ -4,7 +4,7 @@ use std::{collections::BTreeSet, time::Duration};
 
 use anyhow::Context as _;
 use futures_util::StreamExt;
-use loadtest::xmpp::StreamEnded;
+use testkit::xmpp::StreamEnded;
 use tokio::time::timeout;
 use tokio_tungstenite::{connect_async, tungstenite::client::IntoClientRequest};
 

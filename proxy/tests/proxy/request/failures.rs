@@ -2,7 +2,8 @@
 
 use std::time::Duration;
 
-use loadtest::stub::StubShard;
+use testkit::stub::StubShard;
+
 use tokio::{
     io::AsyncWriteExt,
     task::JoinSet,

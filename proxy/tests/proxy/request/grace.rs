@@ -1,7 +1,8 @@
 //! Requests wait while their room's shard is in its grace period.
 
-use loadtest::stub::StubShard;
 use tokio::task::JoinSet;
+
+use testkit::stub::StubShard;
 
 use crate::support::{
     Port, TestProxy, stub,

@@ -1,6 +1,6 @@
 //! A room's page and its session use the same shard. Jitsi's client disconnects if they do not.
 
-use loadtest::stub::StubShard;
+use testkit::stub::StubShard;
 
 use crate::support::{Port, TestProxy, stub, wire::get};
 

@@ -3,7 +3,7 @@
 use std::{fs, time::Duration};
 
 use futures_util::future::join_all;
-use loadtest::stub::StubShard;
+use testkit::stub::StubShard;
 use tokio::time::sleep;
 
 use crate::support::{

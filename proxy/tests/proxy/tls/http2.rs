@@ -13,7 +13,7 @@ use h2::{
     client::{self, ResponseFuture, SendRequest},
 };
 use http::{Request, Response};
-use loadtest::stub::StubShard;
+use testkit::stub::StubShard;
 use tokio::{
     io::{AsyncReadExt, AsyncWriteExt},
     task::{JoinHandle, JoinSet},

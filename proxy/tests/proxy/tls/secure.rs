@@ -2,7 +2,7 @@
 
 use std::net::SocketAddr;
 
-use loadtest::stub::StubShard;
+use testkit::stub::StubShard;
 
 use super::{
     certificates::Certificates,

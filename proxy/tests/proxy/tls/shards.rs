@@ -3,7 +3,7 @@
 
 use std::{fs, net::SocketAddr, path::Path, process::Command};
 
-use loadtest::stub::StubShard;
+use testkit::stub::StubShard;
 
 use crate::support::{Port, Process, TestProxy, require, stub, wire::chunked};
 

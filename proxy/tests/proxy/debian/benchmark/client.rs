@@ -4,8 +4,8 @@
 use std::{collections::BTreeMap, sync::LazyLock, time::Duration};
 
 use anyhow::{Context as _, Result, bail, ensure};
-use loadtest::xmpp::{self, Stream};
 use parking_lot::Mutex;
+use testkit::xmpp::{self, Stream};
 use tokio::{
     net::TcpStream,
     task::JoinSet,

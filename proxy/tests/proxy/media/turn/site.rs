@@ -13,9 +13,9 @@ use std::{
 use aws_lc_rs::hmac;
 use base64::{Engine as _, engine::general_purpose::STANDARD};
 use jiff::Timestamp;
-use loadtest::netns::{Netns, hub};
 use rcgen::{BasicConstraints, CertificateParams, CertifiedIssuer, DnType, IsCa, KeyPair};
 use serde_json::{Value, json};
+use testkit::netns::{Netns, hub};
 use tokio::net::TcpStream;
 
 use super::example;

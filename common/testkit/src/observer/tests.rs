@@ -1,7 +1,7 @@
 use std::collections::BTreeMap;
 
 use super::*;
-use crate::{crowd::Crowd, launch::stubs};
+use crate::{crowd::Crowd, stub::StubShard, until};
 
 /// Replays a history of comma-separated steps, each prefixed with its time or time range in ms. The shards are x and y,
 /// and the participants a and b join room r. `a joins x` opens a session on shard x.
@@ -159,12 +159,13 @@ async fn dropping_session_without_leave_counts_as_disconnect() {
 /// Two shards that are mistaken for replicas behave like proxies that never agree.
 #[tokio::test]
 async fn crowd_on_two_shards_is_reported_as_split() {
-    let (shards, _) = stubs(2).await.unwrap();
+    let start = async |name| StubShard::start(name, ([127, 0, 0, 1], 0).into()).await.unwrap();
+    let shards = [start("x").await, start("y").await];
     let observer = Observer::new(Rules::default());
     let replicas = shards.iter().map(|shard| shard.addr).collect();
     let crowd = Arc::new(Crowd { replicas, rooms: 8, participants: 3, seed: 1, observer: observer.clone() });
 
     let _participants = crowd.start();
-    testkit::until("a violation is reported", async || !observer.violations().is_empty()).await;
+    until("a violation is reported", async || !observer.violations().is_empty()).await;
     assert_eq!(observer.violations()[0].invariant, 1);
 }

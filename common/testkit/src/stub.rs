@@ -4,11 +4,11 @@
 //! proxy. Used by `roompin-loadtest stub`, the demo, and the proxy's integration tests.
 
 mod agent;
-pub(crate) mod application;
+pub mod application;
 mod echo;
 mod feed;
 pub mod ice;
-pub(crate) mod presence;
+pub mod presence;
 mod protocol;
 mod response;
 mod routes;
@@ -29,14 +29,17 @@ use std::{
 };
 
 use hyper::StatusCode;
-pub(crate) use protocol::RESPONSE_SIZE_PARAM;
-pub use protocol::SHARD_HEADER;
-pub(crate) use protocol::{JITSI_HEADER, WHO};
-pub(crate) use routes::attribute;
-use state::State;
 use tokio::{net::TcpListener, sync::watch, task::JoinSet};
 
-pub(crate) use self::{feed::FEED_KEY, protocol::HOLD_PARAM};
+use self::state::State;
+pub use self::{
+    feed::FEED_KEY,
+    protocol::{HOLD_PARAM, RESPONSE_SIZE_PARAM, SHARD_HEADER},
+};
+pub(crate) use self::{
+    protocol::{JITSI_HEADER, WHO},
+    routes::attribute,
+};
 
 /// Startup options of a stub.
 #[derive(Clone, Debug)]
@@ -124,7 +127,7 @@ impl StubShard {
     pub const MAX_ROOMS: usize = state::MAX_ROOMS;
 
     /// Maximum size of a response body that a client can request.
-    pub(crate) const MAX_ANSWER: usize = protocol::MAX_RESPONSE_BYTES;
+    pub const MAX_ANSWER: usize = protocol::MAX_RESPONSE_BYTES;
 
     /// Delays all subsequent responses, including WebSocket handshakes.
     pub fn set_delay(&self, delay: Duration) {
@@ -153,12 +156,12 @@ impl StubShard {
     }
 
     /// Sets whether the stub serves the feed of the shard module.
-    pub(crate) fn set_feed(&self, serve: bool) {
+    pub fn set_feed(&self, serve: bool) {
         self.state.settings().feed = serve;
     }
 
     /// Serves the [`application`] in place of the stub's own page. It is generated first, so that no request waits.
-    pub(crate) fn serve_application(&self) {
+    pub fn serve_application(&self) {
         LazyLock::force(&application::FILES);
         self.state.settings().application = true;
     }

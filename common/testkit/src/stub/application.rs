@@ -29,7 +29,7 @@ const INLINE_SCRIPT_BYTES: usize = 20_000;
 const GZIP_LEVEL: u32 = 2;
 
 /// The page, followed by the 23 files that it loads, which total 5 MB. All processes generate the same content.
-pub(crate) static FILES: LazyLock<Vec<File>> = LazyLock::new(|| {
+pub static FILES: LazyLock<Vec<File>> = LazyLock::new(|| {
     let mut rng = StdRng::seed_from_u64(1);
     let tags = VERSIONED.map(|(path, _)| format!("<link rel=\"preload\" href=\"{path}{VERSION}\">\n")).concat();
     let page = format!("<!doctype html>\n{tags}<script>{}</script>\n", script(&mut rng, INLINE_SCRIPT_BYTES));
@@ -45,12 +45,13 @@ pub(crate) static FILES: LazyLock<Vec<File>> = LazyLock::new(|| {
 });
 
 /// A file of the application.
-pub(crate) struct File {
+pub struct File {
     /// Path below the site's root.
-    pub(crate) path: String,
+    pub path: String,
     /// The query with which a browser requests the file, including the question mark.
-    pub(crate) query: &'static str,
-    pub(crate) content: Bytes,
+    pub query: &'static str,
+    /// The uncompressed content.
+    pub content: Bytes,
     content_type: &'static str,
     /// The compressed content, if Jitsi's nginx compresses this type.
     gzip: Option<Bytes>,
@@ -74,7 +75,7 @@ impl File {
     }
 
     /// Returns whether a client that accepts gzip has received this file, in the encoding that nginx chooses.
-    pub(crate) fn matches(&self, encoding: Option<&HeaderValue>, body: &[u8]) -> bool {
+    pub fn matches(&self, encoding: Option<&HeaderValue>, body: &[u8]) -> bool {
         let Some(gzip) = &self.gzip else { return encoding.is_none() && self.content == body };
         let mut plain = Vec::new();
 

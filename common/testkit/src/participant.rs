@@ -5,15 +5,16 @@ mod connection;
 #[cfg(test)]
 mod tests;
 
-pub(crate) use connection::{Connection, Failure};
+pub use connection::{Connection, SessionError};
 
 use std::time::Duration;
 
+use clap::ValueEnum;
+use serde::{Deserialize, Serialize};
 use tokio::time::{Instant, sleep_until, timeout, timeout_at};
 
 use crate::{
     frame::{EchoMessage, FIN, TEXT, frame},
-    result::Transport,
     stub::attribute,
 };
 
@@ -22,15 +23,31 @@ const CLOSE_TIMEOUT: Duration = Duration::from_secs(1);
 /// Maximum size of a tunnel message. Most XMPP stanzas are this small.
 const MAX_MESSAGE_BYTES: usize = 400;
 
+/// The transport with which participants join a conference.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, ValueEnum, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub enum Transport {
+    /// A WebSocket
+    Websocket,
+    /// A BOSH session
+    Bosh,
+    /// One GET of /http-bind
+    #[serde(rename = "plain")]
+    Get,
+    /// One POST to /http-bind
+    #[serde(rename(serialize = "plain"))]
+    Post,
+}
+
 /// A participant's open session.
 #[derive(Debug)]
-pub(crate) struct Session {
+pub struct Session {
     connection: Connection,
     by: Transport,
     /// The room name as it appears in the query string, percent-encoded.
     room: String,
     /// The shard that the session was opened on.
-    pub(crate) shard: String,
+    pub shard: String,
     sid: Option<String>,
     /// Number of requests or messages sent.
     sent: usize,
@@ -38,7 +55,7 @@ pub(crate) struct Session {
 
 impl Session {
     /// Joins a room over an established connection, so that the first request is sent without delay.
-    pub(crate) async fn join(connection: Connection, by: Transport, room: &str) -> Result<Self, Failure> {
+    pub async fn join(connection: Connection, by: Transport, room: &str) -> Result<Self, SessionError> {
         let mut session = Self { connection, by, room: room.to_owned(), shard: String::new(), sid: None, sent: 0 };
         if by == Transport::Websocket {
             session.shard = session.connection.open_tunnel(room).await?;
@@ -49,7 +66,7 @@ impl Session {
     }
 
     /// Sends a message or request within the session, and returns the shard that responded.
-    pub(crate) async fn confirm(&mut self) -> Result<String, Failure> {
+    pub async fn confirm(&mut self) -> Result<String, SessionError> {
         if self.by != Transport::Websocket {
             return self.request("").await;
         }
@@ -60,16 +77,16 @@ impl Session {
     }
 
     /// Makes the stub send `text` through the session's tunnel.
-    pub(crate) async fn echo(&mut self, text: &str) -> Result<(), Failure> {
+    pub async fn echo(&mut self, text: &str) -> Result<(), SessionError> {
         let [sent, expected] = [Some([0; 4]), None].map(|mask| frame(FIN | TEXT, text.as_bytes(), mask));
         self.connection.echo("echo", &sent, &expected).await
     }
 
     /// Keeps the session idle up to the time `until`. Fails if the session's tunnel breaks meanwhile.
-    pub(crate) async fn idle_until(&mut self, until: Instant) -> Result<(), Failure> {
+    pub async fn idle_until(&mut self, until: Instant) -> Result<(), SessionError> {
         if self.by == Transport::Websocket {
             return match timeout_at(until, self.connection.receive(None)).await {
-                Ok(broken) => broken.map_err(|reason| Failure::new("tunnel", &reason)),
+                Ok(broken) => broken.map_err(|reason| SessionError::new("tunnel", &reason)),
                 Err(_) => Ok(()),
             };
         }
@@ -78,7 +95,7 @@ impl Session {
     }
 
     /// Ends the session, ignoring errors. Returns the connection if it can be reused.
-    pub(crate) async fn leave(mut self) -> Option<Connection> {
+    pub async fn leave(mut self) -> Option<Connection> {
         match self.by {
             Transport::Websocket => {
                 let _ = timeout(CLOSE_TIMEOUT, self.connection.close_tunnel()).await;
@@ -90,7 +107,7 @@ impl Session {
         self.connection.is_open().then_some(self.connection)
     }
 
-    async fn request(&mut self, attributes: &str) -> Result<String, Failure> {
+    async fn request(&mut self, attributes: &str) -> Result<String, SessionError> {
         let path = format!("/http-bind?room={}", self.room);
         if self.by == Transport::Get {
             return self.connection.get("http-bind", &path).await;
@@ -102,7 +119,7 @@ impl Session {
         if self.by == Transport::Bosh && attribute(&response, "type") == Some("terminate") {
             // The shard does not know the session, because another shard opened it or the shard has restarted.
             let reason = attribute(&response, "condition").unwrap_or("no condition given");
-            return Err(Failure::new("BOSH", &format!("session ended ({reason})")));
+            return Err(SessionError::new("BOSH", &format!("session ended ({reason})")));
         }
         self.sid = attribute(&response, "sid").map(str::to_owned);
         Ok(shard)

@@ -2,8 +2,9 @@
 //! and the payload.
 
 /// Bit in the first byte that marks the last frame of a message.
-pub(crate) const FIN: u8 = 0x80;
-pub(crate) const TEXT: u8 = 0x1;
+pub const FIN: u8 = 0x80;
+/// Opcode of a text frame.
+pub const TEXT: u8 = 0x1;
 pub(crate) const CLOSE: u8 = 0x8;
 pub(crate) const PING: u8 = 0x9;
 pub(crate) const PONG: u8 = 0xa;
@@ -70,7 +71,7 @@ pub(crate) fn masked(payload: &[u8], mask: [u8; 4]) -> impl Iterator<Item = u8> 
 }
 
 /// Encodes a complete frame. Clients must pass a mask, and servers must not.
-pub(crate) fn frame(first: u8, payload: &[u8], mask: Option<[u8; 4]>) -> Vec<u8> {
+pub fn frame(first: u8, payload: &[u8], mask: Option<[u8; 4]>) -> Vec<u8> {
     let mut frame = Vec::new();
     put_header(first, payload.len() as u64, mask, &mut frame);
     frame.extend(masked(payload, mask.unwrap_or_default()));
@@ -79,16 +80,16 @@ pub(crate) fn frame(first: u8, payload: &[u8], mask: Option<[u8; 4]>) -> Vec<u8>
 
 /// A pre-encoded message and its expected echo.
 #[derive(Clone, Debug)]
-pub(crate) struct EchoMessage {
+pub struct EchoMessage {
     /// The masked frame to send.
-    pub(crate) masked_frame: Vec<u8>,
+    pub masked_frame: Vec<u8>,
     /// The expected echo: the same frame without a mask.
-    pub(crate) expected: Vec<u8>,
+    pub expected: Vec<u8>,
 }
 
 impl EchoMessage {
     /// Creates a text message of `bytes` bytes. The seed determines its content and mask.
-    pub(crate) fn new(bytes: usize, seed: u64) -> Self {
+    pub fn new(bytes: usize, seed: u64) -> Self {
         let [first, ..] = seed.to_le_bytes();
         let payload: Vec<u8> = b"roompin loadtest ".iter().copied().cycle().skip(first.into()).take(bytes).collect();
         let [.., a, b, c, d] = seed.wrapping_mul(0x9e37_79b9_7f4a_7c15).to_le_bytes();

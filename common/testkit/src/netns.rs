@@ -16,7 +16,7 @@ use std::{
 use nix::sched::{CloneFlags, setns, unshare};
 
 /// The only device of an attached namespace, besides loopback.
-pub(crate) const DEVICE: &str = "eth0";
+pub const DEVICE: &str = "eth0";
 /// An unused MAC address. Frames sent to it are dropped.
 const UNUSED_MAC: &str = "02:00:00:00:00:01";
 
@@ -133,7 +133,7 @@ impl Netns {
 }
 
 /// Runs a short command to completion in the calling thread's namespace.
-pub(crate) fn run(program: &str, arguments: &[&str]) -> io::Result<()> {
+pub fn run(program: &str, arguments: &[&str]) -> io::Result<()> {
     let output = Command::new(program).args(arguments).stdin(Stdio::null()).output().map_err(|error| {
         io::Error::new(error.kind(), format!("cannot run {program} (Debian's package iproute2): {error}"))
     })?;

@@ -7,7 +7,7 @@ use crate::frame::{EchoMessage, FIN, TEXT, frame};
 /// The message to which a stub responds with a burst. It has the length of `who`.
 pub(super) const REQUEST: &str = "muc";
 /// Number of stanzas in a burst.
-pub(crate) const BURST_STANZAS: u32 = 50;
+pub const BURST_STANZAS: u32 = 50;
 
 /// The frames of a burst.
 pub(super) static BURST: LazyLock<Vec<u8>> = LazyLock::new(|| {
@@ -15,7 +15,7 @@ pub(super) static BURST: LazyLock<Vec<u8>> = LazyLock::new(|| {
 });
 
 /// Returns the request for a burst, with the expected response.
-pub(crate) fn burst_request() -> EchoMessage {
+pub fn burst_request() -> EchoMessage {
     EchoMessage { masked_frame: frame(FIN | TEXT, REQUEST.as_bytes(), Some([1, 2, 3, 4])), expected: BURST.clone() }
 }
 

@@ -16,7 +16,7 @@ use serde_json::{Value, json};
 use super::response::{Body, plain};
 
 /// The key of every stub. It protects nothing, because the meetings are made up.
-pub(crate) const FEED_KEY: &str = "roompin-loadtest-stub-shard-feed";
+pub const FEED_KEY: &str = "roompin-loadtest-stub-shard-feed";
 pub(super) const FEED_HEADER: &str = "roompin-feed";
 
 /// Time between two changes, as on a shard with five joins or departures per second.

@@ -15,7 +15,7 @@ fn any_port() -> SocketAddr {
     SocketAddr::from(([127, 0, 0, 1], 0))
 }
 
-async fn join(stub: &StubShard, by: Transport) -> Result<Session, Failure> {
+async fn join(stub: &StubShard, by: Transport) -> Result<Session, SessionError> {
     Session::join(Connection::open(stub.addr).await?, by, "caf%25c3%25a9").await
 }
 

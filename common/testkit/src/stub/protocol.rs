@@ -8,7 +8,7 @@ pub const SHARD_HEADER: &str = "x-stub-shard";
 pub(crate) const JITSI_HEADER: &str = "x-jitsi-shard";
 
 /// Query parameter that sets the size of the response body, up to [`MAX_RESPONSE_BYTES`].
-pub(crate) const RESPONSE_SIZE_PARAM: &str = "bytes";
+pub const RESPONSE_SIZE_PARAM: &str = "bytes";
 
 /// If this is the first message in a tunnel, the stub replies with its name instead of an echo.
 pub(crate) const WHO: &str = "who";
@@ -16,4 +16,4 @@ pub(crate) const WHO: &str = "who";
 /// Maximum size of a response body that a client can request.
 pub(super) const MAX_RESPONSE_BYTES: usize = 5_000_000;
 /// Query parameter with the number of seconds for which a BOSH request is held, like a long poll.
-pub(crate) const HOLD_PARAM: &str = "hold";
+pub const HOLD_PARAM: &str = "hold";

@@ -14,7 +14,7 @@ const KEY: &str = "dGhlIHNhbXBsZSBub25jZQ==";
 const ACCEPT: &[u8] = b"s3pPLMBiTxaQ9kYGzzhZRbK+xOo=";
 
 /// Builds the WebSocket handshake request for a room.
-pub(crate) fn handshake(host: &str, room: &str) -> Vec<u8> {
+pub fn handshake(host: &str, room: &str) -> Vec<u8> {
     format!(
         "GET /xmpp-websocket?room={room} HTTP/1.1\r\nHost: {host}\r\nConnection: Upgrade\r\nUpgrade: websocket\r\n\
          Sec-WebSocket-Version: 13\r\nSec-WebSocket-Key: {KEY}\r\nSec-WebSocket-Protocol: xmpp\r\n\r\n"
@@ -22,16 +22,18 @@ pub(crate) fn handshake(host: &str, room: &str) -> Vec<u8> {
     .into_bytes()
 }
 
-pub(crate) fn get(host: &str, path: &str) -> Vec<u8> {
+/// Builds a `GET` request.
+pub fn get(host: &str, path: &str) -> Vec<u8> {
     format!("GET {path} HTTP/1.1\r\nHost: {host}\r\n\r\n").into_bytes()
 }
 
 /// Like [`get`], but the server closes the connection after the response.
-pub(crate) fn get_and_close(host: &str, path: &str) -> Vec<u8> {
+pub fn get_and_close(host: &str, path: &str) -> Vec<u8> {
     format!("GET {path} HTTP/1.1\r\nHost: {host}\r\nConnection: close\r\n\r\n").into_bytes()
 }
 
-pub(crate) fn post(host: &str, path: &str, body: &str) -> Vec<u8> {
+/// Builds a `POST` request with an XML body.
+pub fn post(host: &str, path: &str, body: &str) -> Vec<u8> {
     let length = body.len();
     format!(
         "POST {path} HTTP/1.1\r\nHost: {host}\r\nContent-Type: text/xml; charset=utf-8\r\n\
@@ -41,15 +43,15 @@ pub(crate) fn post(host: &str, path: &str, body: &str) -> Vec<u8> {
 }
 
 /// Index of a shard, assigned in order of first appearance.
-pub(crate) type ShardId = u16;
+pub type ShardId = u16;
 
 /// Interns shard names.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Shards(Vec<Box<[u8]>>);
+pub struct Shards(Vec<Box<[u8]>>);
 
 impl Shards {
     /// Returns the ID for a name, or `None` if the IDs are exhausted.
-    pub(crate) fn id(&mut self, name: &[u8]) -> Option<ShardId> {
+    pub fn id(&mut self, name: &[u8]) -> Option<ShardId> {
         let index = self.0.iter().position(|known| **known == *name).unwrap_or_else(|| {
             self.0.push(name.into());
             self.0.len() - 1
@@ -57,33 +59,35 @@ impl Shards {
         ShardId::try_from(index).ok()
     }
 
-    pub(crate) fn name(&self, id: ShardId) -> String {
+    /// Returns the name for an ID.
+    pub fn name(&self, id: ShardId) -> String {
         self.0.get(usize::from(id)).map_or_else(String::new, |name| String::from_utf8_lossy(name).into_owned())
     }
 }
 
 /// Summary of a complete response.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Response {
-    pub(crate) status: u16,
+pub struct Response {
+    /// The status code.
+    pub status: u16,
     /// The shard that responded, according to its `X-Stub-Shard` header.
-    pub(crate) shard: Option<ShardId>,
+    pub shard: Option<ShardId>,
     /// Whether `X-Jitsi-Shard`, which real clients rely on, names a different shard than `X-Stub-Shard`.
-    pub(crate) header_mismatch: bool,
-    /// Whether `Sec-WebSocket-Accept` matches [`KEY`].
+    pub header_mismatch: bool,
+    /// Whether `Sec-WebSocket-Accept` matches the key of the handshake.
     accept_key_matches: bool,
     /// Whether the connection may carry another request.
-    pub(crate) keep_alive: bool,
+    pub keep_alive: bool,
 }
 
 impl Response {
     /// Returns the shard if the status is 2xx.
-    pub(crate) fn shard_if_ok(&self) -> Option<ShardId> {
+    pub fn shard_if_ok(&self) -> Option<ShardId> {
         if (200..300).contains(&self.status) { self.shard } else { None }
     }
 
     /// Returns the shard if it accepted the WebSocket handshake.
-    pub(crate) fn shard_if_tunnel(&self) -> Option<ShardId> {
+    pub fn shard_if_tunnel(&self) -> Option<ShardId> {
         if self.status == 101 && self.accept_key_matches { self.shard } else { None }
     }
 }
@@ -97,18 +101,18 @@ enum Body {
 
 /// Incremental parser for the responses on one connection.
 #[derive(Debug, Default)]
-pub(crate) struct Reader {
+pub struct Reader {
     /// Buffered bytes of an incomplete response.
     buffer: Vec<u8>,
     /// A response larger than [`MAX_RESPONSE_BYTES`] whose body is being discarded, and the number of bytes remaining.
     discarding: Option<(Response, usize)>,
     /// Body of the most recent response.
-    pub(crate) body: Vec<u8>,
+    pub body: Vec<u8>,
 }
 
 impl Reader {
     /// Returns whether the parser is between responses, with no partial response pending.
-    pub(crate) fn is_idle(&self) -> bool {
+    pub fn is_idle(&self) -> bool {
         self.buffer.is_empty() && self.discarding.is_none()
     }
 
@@ -117,7 +121,7 @@ impl Reader {
     ///
     /// # Errors
     /// Fails if the response is malformed, is too large, or is followed by extra bytes.
-    pub(crate) fn feed(&mut self, bytes: &[u8], shards: &mut Shards) -> Result<Option<Response>, &'static str> {
+    pub fn feed(&mut self, bytes: &[u8], shards: &mut Shards) -> Result<Option<Response>, &'static str> {
         let ended = bytes.is_empty();
         if let Some((response, left)) = self.discarding {
             let left = left.checked_sub(bytes.len()).ok_or(TRAILING_BYTES)?;

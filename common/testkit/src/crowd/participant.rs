@@ -8,8 +8,7 @@ use tokio::time::{Instant, sleep};
 use super::{Crowd, spellings};
 use crate::{
     observer::SessionGuard,
-    participant::{Connection, Failure, Session},
-    result::Transport,
+    participant::{Connection, Session, SessionError, Transport},
 };
 
 /// Fraction of the participants that use BOSH instead of a WebSocket.
@@ -104,11 +103,13 @@ impl Participant {
             connection.get("page", &format!("/{spelling}")).await?;
             Ok(Page { replica, connection })
         };
-        page.await.map_err(|error: Failure| self.crowd.observer.record_failure(&self.room, &error, replica, sent)).ok()
+        page.await
+            .map_err(|error: SessionError| self.crowd.observer.record_failure(&self.room, &error, replica, sent))
+            .ok()
     }
 
     /// Sends a request for the room, reports the outcome to the observer, and returns the shard that responded.
-    async fn request(&self, page: &mut Page, endpoint: &'static str, spelling: &str) -> Result<String, Failure> {
+    async fn request(&self, page: &mut Page, endpoint: &'static str, spelling: &str) -> Result<String, SessionError> {
         let sent = self.crowd.observer.now();
         let path = format!("/{endpoint}?room={spelling}");
         let response = match endpoint {

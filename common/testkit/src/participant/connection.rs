@@ -25,21 +25,22 @@ const MASK: Option<[u8; 4]> = Some([4, 3, 2, 1]);
 /// A failed operation of a participant.
 #[derive(Debug, thiserror::Error)]
 #[error("{what}: {why}")]
-pub(crate) struct Failure {
+pub struct SessionError {
     what: &'static str,
     why: String,
     /// The response status, if a response was received.
-    pub(crate) status: Option<u16>,
+    pub status: Option<u16>,
 }
 
-impl Failure {
+impl SessionError {
     pub(crate) fn new(what: &'static str, why: &dyn Display) -> Self {
         Self { what, why: why.to_string(), status: None }
     }
 }
 
+/// A TCP connection to a replica.
 #[derive(Debug)]
-pub(crate) struct Connection {
+pub struct Connection {
     stream: TcpStream,
     /// The replica's address, for the `Host` header.
     host: String,
@@ -52,7 +53,8 @@ pub(crate) struct Connection {
 }
 
 impl Connection {
-    pub(crate) async fn open(replica: SocketAddr) -> Result<Self, Failure> {
+    /// Connects to a replica.
+    pub async fn open(replica: SocketAddr) -> Result<Self, SessionError> {
         let stream = with_timeout("connect", async {
             let stream = TcpStream::connect(replica).await?;
             // Disable Nagle's algorithm, which would add to the measured latency.
@@ -70,13 +72,13 @@ impl Connection {
     }
 
     /// Returns whether the connection can carry another request. The server may have closed it while it was idle.
-    pub(crate) fn is_open(&self) -> bool {
+    pub fn is_open(&self) -> bool {
         let closed = self.stream.try_read(&mut [0]);
         self.keep_alive && closed.is_err_and(|error| error.kind() == io::ErrorKind::WouldBlock)
     }
 
     /// Opens a tunnel for a room and returns the name of its shard.
-    pub(super) async fn open_tunnel(&mut self, room: &str) -> Result<String, Failure> {
+    pub(super) async fn open_tunnel(&mut self, room: &str) -> Result<String, SessionError> {
         let (shard, _) = self.request_ok("handshake", &http::handshake(&self.host, room)).await?;
         // Check that the tunnel leads to the shard that accepted the handshake.
         let response = frame(FIN | TEXT, shard.as_bytes(), None);
@@ -85,7 +87,7 @@ impl Connection {
     }
 
     /// Sends a request and reads the complete response, whatever its status.
-    pub(crate) async fn exchange(&mut self, what: &'static str, request: &[u8]) -> Result<Response, Failure> {
+    pub async fn exchange(&mut self, what: &'static str, request: &[u8]) -> Result<Response, SessionError> {
         let response = with_timeout(what, async {
             self.stream.write_all(request).await?;
             let mut bytes = [0; 2_048];
@@ -105,7 +107,7 @@ impl Connection {
 
     /// Sends a request and returns the shard's name and the response body. Fails unless a stub shard responded with
     /// success.
-    async fn request_ok(&mut self, what: &'static str, request: &[u8]) -> Result<(String, String), Failure> {
+    async fn request_ok(&mut self, what: &'static str, request: &[u8]) -> Result<(String, String), SessionError> {
         let response = self.exchange(what, request).await?;
         let why = match response.shard_if_ok().or(response.shard_if_tunnel()) {
             Some(_) if response.header_mismatch => "X-Jitsi-Shard does not match the shard that responded".to_owned(),
@@ -114,26 +116,21 @@ impl Connection {
             }
             None => format!("expected a successful response from a stub shard, got status {}", response.status),
         };
-        Err(Failure { what, why, status: Some(response.status) })
+        Err(SessionError { what, why, status: Some(response.status) })
     }
 
     /// Sends a `GET` request and returns the name of the shard that responded.
-    pub(crate) async fn get(&mut self, what: &'static str, path: &str) -> Result<String, Failure> {
+    pub async fn get(&mut self, what: &'static str, path: &str) -> Result<String, SessionError> {
         Ok(self.request_ok(what, &http::get(&self.host, path)).await?.0)
     }
 
     /// Sends a `POST` request and returns the shard's name and the response body.
-    pub(crate) async fn post(
-        &mut self,
-        what: &'static str,
-        path: &str,
-        body: &str,
-    ) -> Result<(String, String), Failure> {
+    pub async fn post(&mut self, what: &'static str, path: &str, body: &str) -> Result<(String, String), SessionError> {
         self.request_ok(what, &http::post(&self.host, path, body)).await
     }
 
     /// Sends the frame `out` through the tunnel and waits for the frame `expected`.
-    pub(super) async fn echo(&mut self, what: &'static str, out: &[u8], expected: &[u8]) -> Result<(), Failure> {
+    pub(super) async fn echo(&mut self, what: &'static str, out: &[u8], expected: &[u8]) -> Result<(), SessionError> {
         with_timeout(what, async {
             self.stream.write_all(out).await?;
             self.receive(Some(expected)).await
@@ -180,7 +177,7 @@ impl Connection {
     }
 }
 
-async fn with_timeout<T>(what: &'static str, step: impl Future<Output = anyhow::Result<T>>) -> Result<T, Failure> {
+async fn with_timeout<T>(what: &'static str, step: impl Future<Output = anyhow::Result<T>>) -> Result<T, SessionError> {
     let done = timeout(TIMEOUT, step).await.unwrap_or_else(|_| Err(anyhow!("no response within 5 s")));
-    done.map_err(|why| Failure::new(what, &why))
+    done.map_err(|why| SessionError::new(what, &why))
 }

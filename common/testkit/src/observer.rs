@@ -21,7 +21,7 @@ pub use self::{
     checker::{Rules, Totals, Violation},
     history::FaultEvent,
 };
-use crate::participant::Failure;
+use crate::participant::SessionError;
 
 /// An [`InvariantChecker`] with a clock, shared by the participants and the test.
 #[derive(Clone, Debug)]
@@ -55,7 +55,7 @@ impl Observer {
     }
 
     /// Records a failed request for `room`.
-    pub(crate) fn record_failure(&self, room: &str, error: &Failure, replica: usize, sent: u64) {
+    pub(crate) fn record_failure(&self, room: &str, error: &SessionError, replica: usize, sent: u64) {
         let end = self.now();
         self.checker().record_failure(room, error.status, replica, sent, end);
         tracing::debug!(room, %error, "request failed");
