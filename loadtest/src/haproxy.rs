@@ -1,12 +1,6 @@
-//! HAProxy configuration templates (see `loadtest/haproxy/`) and a client for its runtime API.
+//! HAProxy configuration templates (see `loadtest/haproxy/`).
 
-use std::{fmt::Write as _, io, net::SocketAddr, path::Path, time::Duration};
-
-use tokio::{
-    io::{AsyncReadExt, AsyncWriteExt},
-    net::UnixStream,
-    time::timeout,
-};
+use std::{fmt::Write as _, net::SocketAddr, path::Path};
 
 /// Template of the configuration published for Jitsi on Kubernetes.
 pub const KUBERNETES: &str = include_str!("../haproxy/kubernetes.cfg.in");
@@ -37,10 +31,6 @@ const MAX_CONNECTIONS: &str = "8000";
 pub(crate) const READY_PATH: &str = "/haproxy-ready";
 /// Name of the backend in [`KUBERNETES`] that contains the shards.
 pub(crate) const BACKEND: &str = "jitsi-meet";
-/// Timeout for one runtime API command.
-const COMMAND_TIMEOUT: Duration = Duration::from_secs(2);
-/// Maximum size of a runtime API response.
-const MAX_RESPONSE_BYTES: u64 = 64 << 10;
 
 /// Values for the placeholders of a template.
 #[derive(Clone, Copy, Debug)]
@@ -84,21 +74,6 @@ pub(crate) fn has_log_ring(template: &str) -> bool {
 /// Returns whether the replicas of a template share a stick table. Otherwise they do not connect to each other.
 pub(crate) fn has_stick_table(template: &str) -> bool {
     template.contains("\n    stick-table ")
-}
-
-/// Sends a command to HAProxy's runtime API and returns the response.
-///
-/// # Errors
-/// Fails on a socket error or timeout.
-pub async fn send_command(socket: &Path, command: &str) -> io::Result<String> {
-    let exchange = async {
-        let mut stream = UnixStream::connect(socket).await?;
-        stream.write_all(format!("{command}\n").as_bytes()).await?;
-        let mut response = String::new();
-        stream.take(MAX_RESPONSE_BYTES).read_to_string(&mut response).await?;
-        Ok(response)
-    };
-    timeout(COMMAND_TIMEOUT, exchange).await.unwrap_or(Err(io::ErrorKind::TimedOut.into()))
 }
 
 /// Returns whether a `show peers` response lists exactly `expected` remote peers, all of them connected.

@@ -1,12 +1,8 @@
 //! Starts, queries and stops proxy replicas (Roompin, HAProxy or nginx) and the servers behind them.
 
-mod certificate;
-mod child;
 mod config;
 mod coturn;
-mod metrics;
 mod network;
-mod ports;
 mod reconfigure;
 mod stubs;
 
@@ -18,29 +14,25 @@ use std::{
     net::SocketAddr,
     os::unix::fs::OpenOptionsExt,
     path::{Path, PathBuf},
+    process::Command,
     time::Duration,
 };
 
-use anyhow::{Context, bail, ensure};
-pub(crate) use certificate::{certificate, rsa_certificate};
-pub(crate) use child::{Child, READY_TIMEOUT};
+use anyhow::{Context, anyhow, bail, ensure};
 pub(crate) use coturn::Coturn;
-pub(crate) use metrics::{Metrics, label};
 pub(crate) use network::{Host, Network, loopback_hosts};
-pub(crate) use ports::pick as reserve_port;
 use serde_json::Value;
 pub(crate) use stubs::{stub_process, stub_processes, stub_processes_at, stubs};
 use tempfile::TempDir;
-use tokio::{
-    process::Command,
-    runtime::Handle,
-    time::{Instant, sleep, timeout},
-};
+use testkit::{Metrics, Process, haproxy::send_command};
+use tokio::time::{Instant, sleep, timeout};
 
 use crate::haproxy;
 
 /// Template of nginx as a proxy in front of the shards.
 pub(crate) const NGINX_PROXY: &str = include_str!("../nginx/nginx.conf.in");
+/// Time for a process to become ready. A debug build on a busy machine takes seconds.
+pub(crate) const READY_TIMEOUT: Duration = Duration::from_secs(20);
 /// Timeout for an admin request. It allows for a busy replica with millions of pins.
 const ADMIN_TIMEOUT: Duration = Duration::from_secs(10);
 /// Interval between checks of whether the replicas are connected to each other.
@@ -195,11 +187,8 @@ impl Fleet {
             Proxy::Nginx(..) => command.args(["-e", "stderr", "-p"]).arg(self.dir.path()).arg("-c"),
         };
         command.arg(&config).envs(self.environment.iter().copied());
-        let runtime = Handle::current();
-        let process = host.enter(|| {
-            let _runtime = runtime.enter();
-            Child::start(&name, command)
-        });
+        let process = host.enter(|| Process::spawn(&name, command))?;
+        let process = process.map_err(|error| anyhow!("{error} (use --proxy or --haproxy to set the path)"))?;
         let ready = match &self.proxy {
             Proxy::Haproxy(..) | Proxy::Nginx(..) => {
                 format!("http://{}{}", host.serve, haproxy::READY_PATH)
@@ -210,7 +199,7 @@ impl Fleet {
         let headers = [(reqwest::header::AUTHORIZATION, format!("Bearer {}", token.trim()).parse()?)];
         let http = reqwest::Client::builder().no_proxy().timeout(ADMIN_TIMEOUT);
         let http = http.default_headers(headers.into_iter().collect()).build()?;
-        Ok(Replica { name, host, process: process??, ready, http })
+        Ok(Replica { name, host, process, ready, http })
     }
 
     /// Starts all replicas and waits until they are ready.
@@ -237,7 +226,7 @@ impl Fleet {
 
     /// Sends a runtime API command to an HAProxy replica and returns the response.
     pub(crate) async fn haproxy_command(&self, number: usize, command: &str) -> anyhow::Result<String> {
-        haproxy::send_command(&self.file(number, "sock"), command).await.context("HAProxy runtime API command failed")
+        send_command(&self.file(number, "sock"), command).await.context("HAProxy runtime API command failed")
     }
 
     /// Waits until the access log of the only replica contains `needle`, and returns the number of log lines that the
@@ -248,7 +237,7 @@ impl Fleet {
             let ring = if in_ring { Some(self.haproxy_command(1, "show events access").await.ok()?) } else { None };
             ring.as_deref().unwrap_or(output).contains(needle).then_some(())
         };
-        let logged = replica.process.ready(READY_TIMEOUT, contains_needle).await;
+        let logged = replica.process.poll(READY_TIMEOUT, contains_needle).await;
         logged.context("no access log")?;
         if let Proxy::Haproxy(..) = self.proxy {
             let info = self.haproxy_command(1, "show info").await?;
@@ -296,7 +285,7 @@ impl Fleet {
 pub(crate) struct Replica {
     pub(crate) name: String,
     pub(crate) host: Host,
-    pub(crate) process: Child,
+    pub(crate) process: Process,
     /// URL of the readiness check.
     ready: String,
     pub(crate) http: reqwest::Client,
@@ -310,7 +299,7 @@ impl Replica {
             let response = timeout(Duration::from_secs(1), http.get(url).send()).await.ok()?;
             response.is_ok_and(|response| response.status().is_success()).then_some(())
         };
-        self.process.ready(limit, serves).await
+        Ok(self.process.poll(limit, serves).await?)
     }
 
     /// Sends a GET request to the admin port and returns the response body.
@@ -341,19 +330,10 @@ impl Replica {
     }
 }
 
-/// Fails if a replica has exited. The error includes its last output.
-pub(crate) async fn ensure_all_running(replicas: &mut [Replica]) -> anyhow::Result<()> {
-    for replica in replicas {
+/// Kills all replicas. Fails if one of them had already exited; the error includes its last output.
+pub(crate) async fn kill_all(replicas: Vec<Replica>) -> anyhow::Result<()> {
+    for mut replica in replicas {
         replica.process.ensure_running().await?;
-    }
-    Ok(())
-}
-
-/// Kills all replicas. Fails if one of them had already exited.
-pub(crate) async fn kill_all(mut replicas: Vec<Replica>) -> anyhow::Result<()> {
-    ensure_all_running(&mut replicas).await?;
-    for replica in replicas {
-        replica.process.terminate().await;
     }
     Ok(())
 }

@@ -39,19 +39,19 @@ use tasks::WARM_CONNECTIONS;
 use testkit::{
     frame::EchoMessage,
     http::{ShardId, get, get_and_close, handshake, post},
+    memory_kib,
     stub::{RESPONSE_SIZE_PARAM, presence},
 };
 pub(crate) use watch::{Watch, on_thread};
 
-pub use crate::process::cpu_time;
 use crate::{
-    process::{kernel_bytes, memory_kib, raise_file_limit},
+    process::{kernel_bytes, raise_file_limit},
     result::{IdleRun, Mode, RequestRun, TunnelRun},
     runtime::{Usage, one_thread},
 };
 
 /// Default timeout for one connection attempt, handshake or request.
-pub const TIMEOUT: Duration = Duration::from_secs(5);
+pub(crate) const TIMEOUT: Duration = Duration::from_secs(5);
 /// Maximum duration of a run.
 const MAX_DURATION: Duration = Duration::from_secs(24 * 3_600);
 /// Number of connections that are established concurrently.

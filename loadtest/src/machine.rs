@@ -10,17 +10,17 @@ const CRYPTOGRAPHY_FEATURES: [&str; 11] =
 
 /// Hardware and software that affect benchmark results.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Machine {
+pub(crate) struct Machine {
     /// CPU model name.
-    pub cpu: String,
+    pub(crate) cpu: String,
     /// Number of available cores.
-    pub cores: usize,
+    pub(crate) cores: usize,
     /// Kernel release.
-    pub kernel: String,
+    pub(crate) kernel: String,
     /// Memory, in MiB.
-    pub memory_mib: u64,
+    pub(crate) memory_mib: u64,
     /// Name of the Linux distribution.
-    pub system: String,
+    pub(crate) system: String,
 }
 
 impl Machine {

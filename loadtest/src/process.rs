@@ -1,11 +1,10 @@
-//! CPU and memory use of this thread, of other processes and of the kernel.
+//! The CPU time of this thread, the memory of the kernel, and the limit of open files.
 
 use std::{fs, io, time::Duration};
 
 use nix::{
     sys::resource::{Resource, getrlimit, setrlimit},
-    time::{ClockId, clock_getcpuclockid, clock_gettime},
-    unistd::Pid,
+    time::{ClockId, clock_gettime},
 };
 
 /// The unit of CPU times in `/proc` (`USER_HZ` is 100 on all supported machines).
@@ -15,35 +14,6 @@ pub(crate) const TICK: Duration = Duration::from_millis(10);
 pub(crate) fn thread_time() -> Duration {
     // The calling thread's clock always exists. If it failed anyway, the report would show zero CPU use.
     clock_gettime(ClockId::CLOCK_THREAD_CPUTIME_ID).map_or(Duration::ZERO, Duration::from)
-}
-
-/// Returns a memory field of a process in KiB: `VmRSS` for current use, or `VmHWM` for peak use.
-pub(crate) fn memory_kib(pid: u32, field: &str) -> io::Result<u64> {
-    let status = fs::read_to_string(format!("/proc/{pid}/status"))?;
-    let line = status.lines().find_map(|line| line.strip_prefix(field)?.strip_prefix(':'));
-    let number = line.and_then(|line| line.strip_suffix("kB")?.trim().parse().ok());
-    number.ok_or_else(|| io::Error::other("the process reports no memory use; it may have exited"))
-}
-
-/// Returns the user and system CPU time of a process, summed over all threads.
-///
-/// # Errors
-/// Fails if the process does not exist.
-pub fn cpu_time(pid: u32) -> io::Result<Duration> {
-    let stat = fs::read_to_string(format!("/proc/{pid}/stat"))?;
-    ticks(&stat).map(|ticks| TICK * ticks).ok_or_else(|| io::Error::other("no CPU times in /proc/PID/stat"))
-}
-
-/// Like [`cpu_time`], but with the scheduler's resolution instead of [`TICK`].
-pub(crate) fn precise_cpu_time(pid: u32) -> io::Result<Duration> {
-    let clock = clock_getcpuclockid(Pid::from_raw(pid.try_into().map_err(io::Error::other)?))?;
-    Ok(clock_gettime(clock)?.into())
-}
-
-/// Parses the sum of `utime` and `stime`. The process name that precedes them may contain spaces and parentheses.
-fn ticks(stat: &str) -> Option<u32> {
-    let mut fields = stat.rsplit_once(") ")?.1.split(' ').skip(11).map(|field| field.parse::<u32>().ok());
-    Some(fields.next()?? + fields.next()??)
 }
 
 /// Returns the combined size of the kernel's slab memory and TCP buffers, both of which grow with the number of

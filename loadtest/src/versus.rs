@@ -30,18 +30,16 @@ use std::{
 use cpu::Cores;
 pub(crate) use cpu::hold;
 pub(crate) use options::Options;
+use rcgen::{PKCS_ECDSA_P256_SHA256, PKCS_RSA_SHA256};
 use result::{KeyType, RequestKind, Settings, SubjectRun, VersusRun};
 use subjects::{BASELINE_ID, Subject};
 use tempfile::NamedTempFile;
-use testkit::stub::FEED_KEY;
+use testkit::{stub::FEED_KEY, tls::loopback_pem_file};
 use workloads::{Idle, SMALL, Workload};
 
 use self::options::SHARDS;
 use crate::{
-    launch::{
-        Coturn, Fleet, Host, Proxy, Replica, Shard, certificate, kill_all, loopback_hosts, rsa_certificate,
-        stub_processes,
-    },
+    launch::{Coturn, Fleet, Host, Proxy, Replica, Shard, kill_all, loopback_hosts, stub_processes},
     load::tls,
     machine::{Machine, cpu_features},
     progress::Progress,
@@ -175,7 +173,7 @@ impl Bench {
         let is_roompin = matches!(proxy, Proxy::Roompin(_));
         let sections = if is_roompin { self.sections(setup, extra_config) } else { String::new() };
 
-        let hosts = if count == 1 { vec![host.clone()] } else { loopback_hosts(count)? };
+        let hosts = if count == 1 { vec![host.clone()] } else { loopback_hosts(count) };
         let fleet = self.fleet(proxy.clone(), hosts, &self.shards, &format!("{extra_config}{sections}"))?;
         let certificate = Some(self.certificate(rsa));
         let fleet = Fleet { certificate, access_log, large_bodies, closes_idle, turn, ..fleet };
@@ -202,7 +200,8 @@ pub(crate) async fn run(options: &Options) -> anyhow::Result<VersusRun> {
     }
     let needs_rsa =
         |workload: &Workload| matches!(workload, Workload::Requests(RequestKind { handshake: Some(KeyType::Rsa), .. }));
-    let rsa_certificate = if workloads.iter().any(needs_rsa) { Some(rsa_certificate()?) } else { None };
+    let rsa_certificate =
+        if workloads.iter().any(needs_rsa) { Some(loopback_pem_file(&PKCS_RSA_SHA256)?) } else { None };
     let (machine, cores) = (Machine::current(), Cores::choose(&cpu::allowed()?));
     match &cores {
         Some(cores) => cores.vacate_proxy_core().await?,
@@ -235,7 +234,7 @@ pub(crate) async fn run(options: &Options) -> anyhow::Result<VersusRun> {
         feed_key: (!options.is_custom()).then(feed_key).transpose()?,
         is_amd: machine.cpu.contains("AMD"),
         shards,
-        certificate: certificate()?,
+        certificate: loopback_pem_file(&PKCS_ECDSA_P256_SHA256)?,
         rsa_certificate,
         coturn: options.coturn.clone(),
         progress: Progress::new(Some(steps as u64)),

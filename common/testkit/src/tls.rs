@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use rcgen::SignatureAlgorithm;
 use rustls::{
     CertificateError, ClientConfig, DigitallySignedStruct, Error, SignatureScheme, SupportedProtocolVersion,
     client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier},
@@ -16,8 +17,20 @@ pub fn pem(name: &str, not_after_year: i32) -> [String; 2] {
 
 /// Like [`pem`], for a full host name or an IP address.
 pub fn pem_for_host(host: &str, not_after_year: i32) -> [String; 2] {
-    let key = rcgen::KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).unwrap();
-    let mut params = rcgen::CertificateParams::new(vec![host.to_owned()]).unwrap();
+    self_signed(&[host], &rcgen::PKCS_ECDSA_P256_SHA256, not_after_year)
+}
+
+/// Returns a file with a self-signed certificate for loopback, and its key. An RSA key has 2,048 bits.
+#[cfg(feature = "servers")]
+pub fn loopback_pem_file(algorithm: &'static SignatureAlgorithm) -> std::io::Result<tempfile::NamedTempFile> {
+    let file = tempfile::NamedTempFile::new()?;
+    std::fs::write(&file, self_signed(&["localhost", "127.0.0.1"], algorithm, 2100).concat())?;
+    Ok(file)
+}
+
+fn self_signed(hosts: &[&str], algorithm: &'static SignatureAlgorithm, not_after_year: i32) -> [String; 2] {
+    let key = rcgen::KeyPair::generate_for(algorithm).unwrap();
+    let mut params = rcgen::CertificateParams::new(hosts.iter().map(ToString::to_string).collect::<Vec<_>>()).unwrap();
     params.not_after = rcgen::date_time_ymd(not_after_year, 1, 1);
     [params.self_signed(&key).unwrap().pem(), key.serialize_pem()]
 }

@@ -466,7 +466,5 @@ pub(crate) fn block_on<F: Future>(scenario: F) -> F::Output {
 
 /// Returns the CPU time of a process in seconds. Linux reports it in hundredths.
 pub(crate) fn cpu_seconds(pid: u32) -> f64 {
-    let stat = std::fs::read_to_string(format!("/proc/{pid}/stat")).unwrap();
-    let fields = stat.rsplit_once(") ").unwrap().1.split(' ');
-    fields.skip(11).take(2).map(|ticks| ticks.parse::<f64>().unwrap()).sum::<f64>() / 100.0
+    testkit::cpu_time(pid).unwrap().as_secs_f64()
 }

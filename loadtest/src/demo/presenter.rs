@@ -136,7 +136,7 @@ impl Presenter {
         // A room that is on two shards now may be either moving or split.
         self.watch(3 * MOVE_TIMEOUT, |meetings| !meetings.is_moving()).await?;
         self.participants.shutdown().await;
-        self.site.stop().await;
+        self.site.stop();
 
         let meetings = self.meetings.lock();
         let rooms = meetings.rooms().len();
@@ -179,7 +179,7 @@ impl Presenter {
 
     async fn execute(&mut self, command: Command<'_>) -> anyhow::Result<String> {
         let action = match command {
-            Command::Kill(name) => format!("Killed {name}: kill -9 {}", self.site.kill(name).await?),
+            Command::Kill(name) => format!("Killed {name}: kill -9 {}", self.site.kill(name)?),
             Command::Evacuate(name) => {
                 self.site.ctl(&["evacuate", "--", name]).await?;
                 format!("Emptied {name}: roompin-proxy ctl evacuate {name}")

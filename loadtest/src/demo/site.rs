@@ -1,6 +1,7 @@
 //! The demo's processes: three stub shards and two proxies.
 
 use std::{
+    array,
     collections::BTreeMap,
     fs,
     net::SocketAddr,
@@ -10,10 +11,10 @@ use std::{
 
 use anyhow::{Context, bail};
 use serde_json::Value;
-use testkit::stub::FEED_KEY;
+use testkit::{Port, Process, stub::FEED_KEY};
 use tokio::process::Command;
 
-use crate::launch::{Child, Fleet, Host, Proxy, READY_TIMEOUT, Shard, ShardState, reserve_port, stub_process};
+use crate::launch::{Fleet, Host, Proxy, READY_TIMEOUT, Shard, ShardState, stub_process};
 
 pub(super) const PROXIES: [&str; 2] = ["proxy-1", "proxy-2"];
 const SHARDS: usize = 3;
@@ -30,31 +31,34 @@ shard_module: { key_file: module.key }
 
 pub(super) struct Site {
     /// The running processes, by name.
-    processes: BTreeMap<String, Child>,
+    processes: BTreeMap<String, Process>,
     fleet: Fleet,
     binary: PathBuf,
+    /// The shards' ports stay reserved, so that a killed shard can start on its port again.
+    _ports: [Port; SHARDS],
 }
 
 impl Site {
     pub(super) async fn start(binary: &Path) -> anyhow::Result<Self> {
         let mut processes = BTreeMap::new();
         let mut shards = Vec::new();
-        for number in 1..=SHARDS {
-            // The port is reserved, so that a killed shard can start on it again.
-            let shard = Shard { number, address: reserve_port(0)?, state: ShardState::Ready };
+        let ports = array::from_fn(|_| Port::reserve());
+        for (number, port) in (1..).zip(&ports) {
+            let shard = Shard { number, address: port.address(), state: ShardState::Ready };
             processes.insert(shard.name(), start_shard(&shard).await?);
             shards.push(shard);
         }
 
-        let hosts = vec![host(0)?, host(1)?];
-        let mut fleet = Fleet::new(Proxy::Roompin(binary.into()), hosts, shards, SETTINGS)?;
+        let hosts =
+            [0, 1].map(|index| Host::with_ports(Port::prefer(HTTP_PORT + index), Port::prefer(ADMIN_PORT + index)));
+        let mut fleet = Fleet::new(Proxy::Roompin(binary.into()), hosts.into(), shards, SETTINGS)?;
         fs::write(fleet.dir.path().join("module.key"), FEED_KEY)?;
         fleet.lists_room_names = true;
         for (name, replica) in PROXIES.into_iter().zip(fleet.start_all().await?) {
             processes.insert(name.into(), replica.process);
         }
 
-        Ok(Self { processes, fleet, binary: binary.into() })
+        Ok(Self { processes, fleet, binary: binary.into(), _ports: ports })
     }
 
     pub(super) fn proxy_addresses(&self) -> [SocketAddr; 2] {
@@ -69,7 +73,7 @@ impl Site {
         let shards = self.fleet.shards.iter().map(|shard| (shard.name(), shard.address.to_string()));
 
         let line = |(name, address): (String, String)| {
-            Some(format!("  {name}  process {:<7}  {address}\n", self.processes.get(&name)?.pid()))
+            Some(format!("  {name}  process {:<7}  {address}\n", self.processes.get(&name)?.id()))
         };
         proxies.chain(shards).filter_map(line).collect()
     }
@@ -97,15 +101,13 @@ impl Site {
     }
 
     /// Kills a process, and returns its ID.
-    pub(super) async fn kill(&mut self, name: &str) -> anyhow::Result<u32> {
+    pub(super) fn kill(&mut self, name: &str) -> anyhow::Result<u32> {
         let Some(process) = self.processes.remove(name) else {
             let running: Vec<_> = self.processes.keys().map(String::as_str).collect();
             bail!("{name:?} is not among the running processes ({})", running.join(", "));
         };
 
-        let pid = process.pid();
-        process.terminate().await;
-        Ok(pid)
+        Ok(process.id())
     }
 
     /// Starts a shard or a proxy unless it is running. A shard also returns to service.
@@ -133,8 +135,8 @@ impl Site {
     }
 
     /// Removes and returns a process that has exited, unless [`Self::kill`] has ended it.
-    pub(super) fn take_exited(&mut self) -> Option<(String, ExitStatus, Child)> {
-        let exited = self.processes.iter_mut().find_map(|(name, it)| Some((name.clone(), it.exit_status()?)));
+    pub(super) fn take_exited(&mut self) -> Option<(String, ExitStatus, Process)> {
+        let exited = self.processes.iter_mut().find_map(|(name, it)| Some((name.clone(), it.exited()?)));
         let (name, status) = exited?;
 
         self.processes.remove(&name).map(|process| (name, status, process))
@@ -165,10 +167,8 @@ impl Site {
         })
     }
 
-    pub(super) async fn stop(&mut self) {
-        while let Some((_, process)) = self.processes.pop_first() {
-            process.terminate().await;
-        }
+    pub(super) fn stop(&mut self) {
+        self.processes.clear();
     }
 
     fn admin_address(&self) -> Option<SocketAddr> {
@@ -177,12 +177,6 @@ impl Site {
     }
 }
 
-fn host(index: u16) -> std::io::Result<Host> {
-    let mut host = Host::loopback(HTTP_PORT + index)?;
-    host.admin = reserve_port(ADMIN_PORT + index)?;
-    Ok(host)
-}
-
-async fn start_shard(shard: &Shard) -> anyhow::Result<Child> {
+async fn start_shard(shard: &Shard) -> anyhow::Result<Process> {
     Ok(stub_process(&shard.name(), shard.address, &[]).await?.0)
 }

@@ -112,7 +112,7 @@ impl Fleet {
 #[cfg(test)]
 mod tests {
     use super::{
-        super::{NGINX_PROXY, READY_TIMEOUT, certificate, loopback_hosts, stubs},
+        super::{NGINX_PROXY, READY_TIMEOUT, loopback_hosts, stubs},
         *,
     };
 
@@ -121,11 +121,11 @@ mod tests {
     async fn other_proxies_set_same_headers_as_roompin() {
         let (stubs, shards) = stubs(2).await.unwrap();
         stubs.iter().for_each(|stub| stub.set_jitsi_header(false));
-        let certificate = certificate().unwrap();
+        let certificate = testkit::tls::loopback_pem_file(&rcgen::PKCS_ECDSA_P256_SHA256).unwrap();
         let templates = [haproxy::KUBERNETES, haproxy::CONSISTENT_HASH, haproxy::TUNED_FOR_LARGE_BODIES];
         let haproxies = templates.map(|template| Proxy::Haproxy("haproxy".into(), template));
         for proxy in haproxies.into_iter().chain([Proxy::Nginx("/usr/sbin/nginx".into(), NGINX_PROXY)]) {
-            let fleet = Fleet::new(proxy, loopback_hosts(2).unwrap(), shards.clone(), "inter 500ms").unwrap();
+            let fleet = Fleet::new(proxy, loopback_hosts(2), shards.clone(), "inter 500ms").unwrap();
             let fleet = Fleet { certificate: Some(certificate.path().to_owned()), access_log: true, ..fleet };
             let mut replicas = fleet.start_all().await.unwrap();
             let (replica, replica_host) = (&mut replicas[0], &fleet.hosts[0]);
@@ -138,7 +138,7 @@ mod tests {
             }
             assert_eq!(fleet.log_dropped(replica, "GET /_head?room=x").await.unwrap(), 0);
             let quiet = async |output: &str| (!output.contains("WARNING")).then_some(());
-            replica.process.ready(READY_TIMEOUT, quiet).await.unwrap();
+            replica.process.poll(READY_TIMEOUT, quiet).await.unwrap();
         }
     }
 }

@@ -4,9 +4,10 @@ use std::{net::SocketAddr, path::Path};
 
 use anyhow::ensure;
 use tempfile::TempDir;
+use testkit::{Port, Process};
 use tokio::{net::TcpStream, process::Command};
 
-use super::{Child, READY_TIMEOUT, ports::pick};
+use super::READY_TIMEOUT;
 
 /// Options that confine coturn to loopback. Authentication is disabled, because it does not involve the proxy.
 const OPTIONS: [&str; 16] = [
@@ -33,8 +34,9 @@ const OPTIONS: [&str; 16] = [
 pub(crate) struct Coturn {
     /// The TCP address, which expects a PROXY header.
     pub(crate) address: SocketAddr,
-    _process: Child,
+    _process: Process,
     _dir: TempDir,
+    _port: Port,
 }
 
 impl Coturn {
@@ -50,12 +52,13 @@ impl Coturn {
 
     /// Starts coturn and waits until it accepts connections.
     pub(crate) async fn start(binary: &Path) -> anyhow::Result<Self> {
-        let (address, dir) = (pick(0)?, tempfile::tempdir()?);
+        let (port, dir) = (Port::reserve(), tempfile::tempdir()?);
+        let address = port.address();
         // A relative path must not be resolved in the temporary directory.
         let mut command = Command::new(binary.canonicalize().as_deref().unwrap_or(binary));
         command.current_dir(dir.path()).args(OPTIONS).arg(format!("--tcp-proxy-port={}", address.port()));
-        let mut process = Child::start("coturn", command)?;
-        process.ready(READY_TIMEOUT, async |_| TcpStream::connect(address).await.ok()).await?;
-        Ok(Self { address, _process: process, _dir: dir })
+        let mut process = Process::spawn("coturn", command.into_std())?;
+        process.poll(READY_TIMEOUT, async |_| TcpStream::connect(address).await.ok()).await?;
+        Ok(Self { address, _process: process, _dir: dir, _port: port })
     }
 }

@@ -5,12 +5,11 @@ use std::{
     io,
     net::{Ipv4Addr, SocketAddr},
     panic::resume_unwind,
+    sync::Arc,
     thread,
 };
 
-use testkit::netns::Netns;
-
-use super::ports::pick;
+use testkit::{Port, netns::Netns};
 
 /// The addresses and network namespace of one replica or shard.
 #[derive(Clone, Debug)]
@@ -24,12 +23,20 @@ pub(crate) struct Host {
     /// Address for connections from other replicas.
     pub(crate) peer: SocketAddr,
     net: Option<Netns>,
+    _ports: Arc<[Port]>,
 }
 
 impl Host {
-    /// Creates a host on loopback. `serve` is the preferred HTTP port, or 0 for any free port.
-    pub(crate) fn loopback(serve: u16) -> io::Result<Self> {
-        Ok(Self { serve: pick(serve)?, secure: pick(0)?, admin: pick(0)?, peer: pick(0)?, net: None })
+    /// Creates a host with free ports on loopback.
+    pub(crate) fn loopback() -> Self {
+        Self::with_ports(Port::reserve(), Port::reserve())
+    }
+
+    /// Like [`Self::loopback`], with the given HTTP and admin ports.
+    pub(crate) fn with_ports(serve: Port, admin: Port) -> Self {
+        let ports = [serve, Port::reserve(), admin, Port::reserve()];
+        let [serve, secure, admin, peer] = ports.each_ref().map(Port::address);
+        Self { serve, secure, admin, peer, net: None, _ports: ports.into() }
     }
 
     /// Calls `f` on a thread in the host's network namespace. Sockets and processes that `f` creates stay in that
@@ -44,8 +51,8 @@ impl Host {
 }
 
 /// Creates `count` hosts on loopback.
-pub(crate) fn loopback_hosts(count: usize) -> io::Result<Vec<Host>> {
-    (0..count).map(|_| Host::loopback(0)).collect()
+pub(crate) fn loopback_hosts(count: usize) -> Vec<Host> {
+    (0..count).map(|_| Host::loopback()).collect()
 }
 
 #[derive(Debug)]
@@ -69,8 +76,8 @@ impl Network {
 
     /// Creates a host. `name` and `ip` are ignored on loopback.
     pub(crate) fn host(&self, name: &str, ip: Ipv4Addr) -> io::Result<Host> {
-        let Some(hub) = &self.hub else { return Host::loopback(0) };
+        let Some(hub) = &self.hub else { return Ok(Host::loopback()) };
         let [serve, secure, admin, peer] = [80, 443, 9090, 1024].map(|port| SocketAddr::from((ip, port)));
-        Ok(Host { serve, secure, admin, peer, net: Some(hub.attach(name, ip)?) })
+        Ok(Host { serve, secure, admin, peer, net: Some(hub.attach(name, ip)?), _ports: Arc::default() })
     }
 }

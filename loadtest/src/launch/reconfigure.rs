@@ -12,7 +12,7 @@ impl Fleet {
     pub(crate) async fn update_shards(&self, number: usize, replica: &Replica, old: &[Shard]) -> anyhow::Result<()> {
         if !matches!(self.proxy, Proxy::Haproxy(..)) {
             self.configure(number)?;
-            return Ok(replica.process.signal(Signal::SIGHUP)?);
+            return Ok(replica.process.try_signal(Signal::SIGHUP)?);
         }
         for command in commands(old, &self.shards, &self.extra_config) {
             let response = self.haproxy_command(number, &command).await?;

@@ -3,12 +3,12 @@
 use std::{
     env,
     net::{Ipv4Addr, SocketAddr},
+    process::Command,
 };
 
-use testkit::stub::StubShard;
-use tokio::process::Command;
+use testkit::{Process, stub::StubShard};
 
-use super::{Child, READY_TIMEOUT, Shard, ShardState};
+use super::{READY_TIMEOUT, Shard, ShardState};
 
 /// Starts stub shards in this process, and returns them with their entries for the proxy configuration.
 pub(crate) async fn stubs(count: usize) -> anyhow::Result<(Vec<StubShard>, Vec<Shard>)> {
@@ -23,7 +23,7 @@ pub(crate) async fn stubs(count: usize) -> anyhow::Result<(Vec<StubShard>, Vec<S
 
 /// Starts stub shards as child processes, so that they do not share the load generator's thread. `options` are
 /// further options of the `stub` command.
-pub(crate) async fn stub_processes(count: usize, options: &[&str]) -> anyhow::Result<(Vec<Child>, Vec<Shard>)> {
+pub(crate) async fn stub_processes(count: usize, options: &[&str]) -> anyhow::Result<(Vec<Process>, Vec<Shard>)> {
     stub_processes_at(Ipv4Addr::LOCALHOST, count, options).await
 }
 
@@ -32,7 +32,7 @@ pub(crate) async fn stub_processes_at(
     ip: Ipv4Addr,
     count: usize,
     options: &[&str],
-) -> anyhow::Result<(Vec<Child>, Vec<Shard>)> {
+) -> anyhow::Result<(Vec<Process>, Vec<Shard>)> {
     let (mut processes, mut shards) = (Vec::new(), Vec::new());
     for number in 1..=count {
         let (process, address) = stub_process(&format!("shard-{number}"), (ip, 0).into(), options).await?;
@@ -47,14 +47,14 @@ pub(crate) async fn stub_process(
     name: &str,
     listen: SocketAddr,
     options: &[&str],
-) -> anyhow::Result<(Child, SocketAddr)> {
+) -> anyhow::Result<(Process, SocketAddr)> {
     let mut command = Command::new(env::current_exe()?);
     // Omit the `X-Jitsi-Shard` header, so that every proxy under test incurs the cost of adding it.
     command.args(["stub", "--no-jitsi-header", "--feed", "--name", name, "--listen", &listen.to_string()]);
     command.args(options);
 
-    let mut process = Child::start(name, command)?;
-    let address = process.ready(READY_TIMEOUT, async |output| address(output)).await?;
+    let mut process = Process::spawn(name, command)?;
+    let address = process.poll(READY_TIMEOUT, async |output| address(output)).await?;
     Ok((process, address))
 }
 

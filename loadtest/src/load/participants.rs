@@ -6,6 +6,7 @@
 use std::{future::poll_fn, net::SocketAddr, sync::Arc, time::Duration};
 
 use futures_util::{TryStreamExt, stream::FuturesUnordered};
+use testkit::memory_kib;
 use tokio::time::{Instant, sleep, sleep_until};
 use tokio_tungstenite::tungstenite::Message;
 
@@ -15,7 +16,7 @@ use super::{
     on_thread,
     tasks::{IDLE_STEP_TIMEOUT, with_timeout},
 };
-use crate::{process::memory_kib, result::IdleRun, runtime::one_thread};
+use crate::{result::IdleRun, runtime::one_thread};
 
 /// Time between two joins.
 const JOIN_INTERVAL: Duration = Duration::from_millis(90);

@@ -10,6 +10,7 @@ use std::{
 use anyhow::Context;
 use futures_util::{StreamExt, TryStreamExt, future::join_all, stream};
 use rustls::ClientConfig;
+use testkit::memory_kib;
 use tokio::{
     net::TcpStream,
     time::{sleep, timeout},
@@ -20,7 +21,7 @@ use super::{
     Pace, Watch,
     pacer::{Measured, Pacer},
 };
-use crate::{process::memory_kib, result::IdleRun};
+use crate::result::IdleRun;
 
 /// Timeout for opening or using one connection of a memory measurement, which does not measure speed.
 pub(super) const IDLE_STEP_TIMEOUT: Duration = Duration::from_secs(30);

@@ -21,6 +21,7 @@ use attack::{Attack, Attackers};
 use clap::{Args, ValueEnum};
 use faulty_shard::FaultyShard;
 use serde::Serialize;
+use testkit::Metrics;
 use tokio::time::sleep;
 
 use self::{
@@ -28,10 +29,7 @@ use self::{
     exhaustion::{ExhaustionOptions, Trial},
 };
 use crate::{
-    launch::{
-        self, Fleet, Metrics, Network, Proxy, Replica, Shard, ShardState, default_binary, label, loopback_hosts,
-        stub_processes,
-    },
+    launch::{self, Fleet, Network, Proxy, Replica, Shard, ShardState, default_binary, loopback_hosts, stub_processes},
     load::{self, Pace, RequestPlan, TunnelPlan, defaults, room_name},
     result::{Outcome, RequestRun, TunnelRun},
     runtime::{count, duration},
@@ -149,7 +147,7 @@ async fn measure_latency(options: &Options) -> anyhow::Result<Vec<Phase>> {
     let (_healthy, mut shards) = stub_processes(1, &[]).await?;
     let faulty = FaultyShard::start().await?;
     shards.push(Shard { number: 2, address: faulty.address, state: ShardState::Ready });
-    let fleet = Fleet::new(Proxy::Roompin(options.proxy.clone()), loopback_hosts(1)?, shards, SETTINGS)?;
+    let fleet = Fleet::new(Proxy::Roompin(options.proxy.clone()), loopback_hosts(1), shards, SETTINGS)?;
     let mut replicas = fleet.start_all().await?;
     // Before the load generators start, pin their rooms to the healthy shard.
     for room in (0..ROOMS).map(|room| room_name(options.seed, room)) {
@@ -208,7 +206,7 @@ async fn pin(replica: &Replica, room: &str, shard: &str) -> anyhow::Result<()> {
 /// Returns the proxy's refusal counts by reason.
 fn refusals(metrics: &Metrics) -> BTreeMap<String, u64> {
     #[expect(clippy::cast_possible_truncation, reason = "the values are counts, and the cast saturates")]
-    let one = |(labels, count): (&str, f64)| Some((label(labels, "reason")?.to_owned(), count as u64));
+    let one = |(labels, count): (&str, f64)| Some((Metrics::label(labels, "reason")?.to_owned(), count as u64));
     metrics.series("roompin_front_refusals_total").filter_map(one).collect()
 }
 

@@ -90,9 +90,9 @@ impl Outcome for IdleReport {
 /// Runs the measurement.
 pub(crate) async fn run(options: &Options) -> anyhow::Result<IdleReport> {
     let (_stubs, shards) = stubs(1).await?;
-    let fleet = Fleet::new(Proxy::Roompin(options.proxy.clone()), loopback_hosts(1)?, shards, "threads: 2\n")?;
+    let fleet = Fleet::new(Proxy::Roompin(options.proxy.clone()), loopback_hosts(1), shards, "threads: 2\n")?;
     let replicas = fleet.start_all().await?;
-    let (serve, pid) = (replicas[0].host.serve, replicas[0].process.pid());
+    let (serve, pid) = (replicas[0].host.serve, replicas[0].process.id());
     let plan = TunnelPlan { tunnels: options.tunnels, rooms: 1_000, ..TunnelPlan::new(serve) };
     let mut open_files = 0;
     let watch = Arc::default();

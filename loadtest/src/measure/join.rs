@@ -13,16 +13,14 @@ use std::{
 
 use clap::Args;
 use futures_util::future::try_join_all;
-use nix::sys::signal::Signal;
 use serde::Serialize;
-use testkit::participant::Connection;
+use testkit::{memory_kib, participant::Connection};
 use tokio::time::{Instant, sleep};
 
 use super::Budget;
 use crate::{
     launch::{self, Fleet, Proxy, Replica, Shard, default_binary, loopback_hosts, stubs},
     load::{self, Pace, RequestPlan, Watch, defaults, room_name},
-    process::memory_kib,
     result::{Outcome, RequestRun},
     runtime::{count, duration},
 };
@@ -171,7 +169,7 @@ pub async fn run(options: &Options) -> anyhow::Result<JoinRun> {
     let (_stubs, shards) = stubs(SHARDS.len()).await?;
     let proxy = Proxy::Roompin(options.proxy.clone());
     // Reserve a host for the joining replica, so that it is in every replica's peer list from the start.
-    let fleet = Fleet::new(proxy.clone(), loopback_hosts(options.replicas + 1)?, shards.clone(), SETTINGS)?;
+    let fleet = Fleet::new(proxy.clone(), loopback_hosts(options.replicas + 1), shards.clone(), SETTINGS)?;
     let first = fleet.dir.path().join("replica-1.pins");
     match &options.snapshot {
         Some(snapshot) => drop(fs::copy(snapshot, &first)?),
@@ -189,7 +187,7 @@ pub async fn run(options: &Options) -> anyhow::Result<JoinRun> {
     for replica in &mut replicas {
         replica.ready(STARTUP_TIMEOUT).await?;
     }
-    let pins = replicas[0].metrics().await?.sum("roompin_table_entries");
+    let pins = replicas[0].metrics().await?.sum("roompin_table_entries", "");
 
     let watch = Arc::<Watch>::default();
     let load = try_join_all(plans(options, &replicas).into_iter().map(|plan| {
@@ -228,11 +226,11 @@ pub async fn run(options: &Options) -> anyhow::Result<JoinRun> {
         ..JoinRun::default()
     };
     for replica in &replicas {
-        let peak_kib = memory_kib(replica.process.pid(), "VmHWM")?;
+        let peak_kib = memory_kib(replica.process.id(), "VmHWM")?;
         run.over_bytes.push(peak_kib.saturating_sub(empty_kib) * 1024);
         let metrics = replica.metrics().await?;
-        run.tables.push(metrics.sum("roompin_table_entries"));
-        run.conflicts += metrics.sum("roompin_conflicts_total");
+        run.tables.push(metrics.sum("roompin_table_entries", ""));
+        run.conflicts += metrics.sum("roompin_conflicts_total", "");
     }
     launch::kill_all(replicas).await?;
     Ok(run)
@@ -240,7 +238,7 @@ pub async fn run(options: &Options) -> anyhow::Result<JoinRun> {
 
 /// Waits for the whole table. On a slow machine, a replica reports that it is ready before it has copied it.
 async fn until_copied(joiner: &Replica, pins: f64, deadline: Instant) -> anyhow::Result<()> {
-    while Instant::now() < deadline && joiner.metrics().await?.sum("roompin_table_entries") < pins {
+    while Instant::now() < deadline && joiner.metrics().await?.sum("roompin_table_entries", "") < pins {
         sleep(SETTLE_DELAY).await;
     }
     Ok(())
@@ -255,7 +253,7 @@ pub(super) async fn create_snapshot(
     seed: u64,
     to: &Path,
 ) -> anyhow::Result<()> {
-    let fleet = Fleet::new(proxy, loopback_hosts(1)?, shards.to_vec(), SETTINGS)?;
+    let fleet = Fleet::new(proxy, loopback_hosts(1), shards.to_vec(), SETTINGS)?;
     let mut replicas = fleet.start_all().await?;
     let plan = RequestPlan {
         rooms: pins,
@@ -265,17 +263,17 @@ pub(super) async fn create_snapshot(
         ..defaults(&[replicas[0].host.serve])
     };
     load::requests(&plan, &Arc::default()).await?;
-    replicas.remove(0).process.shut_down(Signal::SIGTERM, SHUTDOWN_TIMEOUT).await?;
+    replicas.remove(0).process.shut_down(SHUTDOWN_TIMEOUT).await?;
     fs::copy(fleet.dir.path().join("replica-1.pins"), to)?;
     Ok(())
 }
 
 /// Returns the resident memory of an empty, idle replica in KiB.
 async fn empty_replica_kib(proxy: Proxy, shards: Vec<Shard>) -> anyhow::Result<u64> {
-    let fleet = Fleet { peers: true, ..Fleet::new(proxy, loopback_hosts(1)?, shards, SETTINGS)? };
+    let fleet = Fleet { peers: true, ..Fleet::new(proxy, loopback_hosts(1), shards, SETTINGS)? };
     let replicas = fleet.start_all().await?;
     sleep(SETTLE_DELAY).await;
-    let kib = memory_kib(replicas[0].process.pid(), "VmRSS")?;
+    let kib = memory_kib(replicas[0].process.id(), "VmRSS")?;
     launch::kill_all(replicas).await?;
     Ok(kib)
 }

@@ -8,12 +8,13 @@ use std::{ffi::OsString, path::PathBuf, time::Duration};
 use anyhow::bail;
 use clap::Args;
 use serde::Serialize;
+use testkit::cpu_time;
 use tokio::time::{Instant, sleep};
 
 use super::{Budget, join::create_snapshot};
 use crate::{
     launch::{self, Fleet, Proxy, Replica, default_binary, loopback_hosts, stubs},
-    load::{cpu_time, room_name},
+    load::room_name,
     result::Outcome,
     runtime::count,
     stats::median,
@@ -186,7 +187,7 @@ async fn start(fleet: &mut Fleet, options: &Options) -> anyhow::Result<Vec<Repli
         let more = if started == 0 { 1 } else { START_BATCH_SIZE.min(options.members - started) };
         // A replica's peer list contains only the replicas started so far, so that it does not wait for later ones. It
         // discovers the later replicas through its peers.
-        fleet.hosts.extend(loopback_hosts(more)?);
+        fleet.hosts.extend(loopback_hosts(more));
         for number in started + 1..=started + more {
             replicas.push(fleet.start(number)?);
         }
@@ -221,7 +222,7 @@ async fn wait_for_convergence(replicas: &[Replica], rooms: usize) -> anyhow::Res
 
 /// Runs `work`, and returns the replica's CPU use during that time in percent of one core.
 async fn used<T>(replica: &Replica, work: impl Future<Output = anyhow::Result<T>>) -> anyhow::Result<(f64, T)> {
-    let pid = replica.process.pid();
+    let pid = replica.process.id();
     let (before, began) = (cpu_time(pid)?, Instant::now());
     let result = work.await?;
     let used = cpu_time(pid)?.saturating_sub(before);

@@ -96,7 +96,7 @@ impl Outcome for SoakRun {
 /// Runs the soak test and calls `report` with one line per sample. A leak is reported in the result, not as an error.
 pub(crate) async fn run(options: &Options, report: impl Fn(&str)) -> anyhow::Result<SoakRun> {
     let (_stubs, shards) = stubs(2).await?;
-    let fleet = Fleet::new(Proxy::Roompin(options.proxy.clone()), loopback_hosts(REPLICAS)?, shards, SETTINGS)?;
+    let fleet = Fleet::new(Proxy::Roompin(options.proxy.clone()), loopback_hosts(REPLICAS), shards, SETTINGS)?;
     let mut replicas = fleet.start_all().await?;
     sleep(BASELINE_DELAY).await;
     let before = sample_idle(&replicas).await?;

@@ -9,6 +9,7 @@ use std::{io, sync::Arc, time::Duration};
 use anyhow::ensure;
 use futures_util::future::try_join_all;
 use nix::sys::signal::Signal;
+use testkit::{Process, cpu_time};
 use tokio::time::{Instant, sleep, sleep_until};
 
 use super::{
@@ -16,9 +17,8 @@ use super::{
     result::Measured,
 };
 use crate::{
-    launch::{Child, READY_TIMEOUT},
+    launch::READY_TIMEOUT,
     load::{Pace, Watch},
-    process::precise_cpu_time,
 };
 
 /// Time for which a proxy runs before the next one takes over.
@@ -42,27 +42,27 @@ pub(super) enum Extent {
 }
 
 /// Stopped processes, which are continued on drop.
-pub(super) struct Paused<'p>(&'p [&'p Child]);
+pub(super) struct Paused<'p>(&'p [&'p Process]);
 
 impl<'p> Paused<'p> {
-    pub(super) fn new(processes: &'p [&'p Child]) -> io::Result<Self> {
+    pub(super) fn new(processes: &'p [&'p Process]) -> io::Result<Self> {
         let paused = Self(processes);
-        processes.iter().try_for_each(|process| process.signal(Signal::SIGSTOP))?;
+        processes.iter().try_for_each(|process| process.try_signal(Signal::SIGSTOP))?;
         Ok(paused)
     }
 
     /// Lets one process run until `turn` completes.
     pub(super) async fn run<T>(&self, index: usize, turn: impl Future<Output = T>) -> io::Result<T> {
-        self.0[index].signal(Signal::SIGCONT)?;
+        self.0[index].try_signal(Signal::SIGCONT)?;
         let result = turn.await;
-        self.0[index].signal(Signal::SIGSTOP)?;
+        self.0[index].try_signal(Signal::SIGSTOP)?;
         Ok(result)
     }
 
     /// Returns the CPU time that each process has used.
     pub(super) async fn cpu_times(&self) -> io::Result<Vec<Duration>> {
         sleep(DRAIN_TIME).await;
-        self.0.iter().map(|process| precise_cpu_time(process.pid())).collect()
+        self.0.iter().map(|process| cpu_time(process.id())).collect()
     }
 }
 
@@ -70,7 +70,7 @@ impl Drop for Paused<'_> {
     fn drop(&mut self) {
         for process in self.0 {
             // Signalling fails only if the process has exited.
-            let _ = process.signal(Signal::SIGCONT);
+            let _ = process.try_signal(Signal::SIGCONT);
         }
     }
 }
@@ -84,7 +84,7 @@ pub(super) fn until_stopped(rate: Option<f64>) -> Pace {
 ///
 /// The rates and latencies that the load generators report include the pauses.
 pub(super) async fn measure<R>(
-    proxies: &[&Child],
+    proxies: &[&Process],
     cores: Option<&Cores>,
     extent: Extent,
     load: impl AsyncFn(usize, &Arc<Watch>) -> anyhow::Result<R>,
@@ -153,15 +153,14 @@ pub(super) async fn measure<R>(
 
 #[cfg(test)]
 mod tests {
-    use std::fs;
+    use std::{fs, process::Command};
 
     use anyhow::bail;
-    use tokio::process::Command;
 
     use super::*;
 
-    fn is_stopped(process: &Child) -> bool {
-        fs::read_to_string(format!("/proc/{}/status", process.pid())).unwrap().contains("State:\tT")
+    fn is_stopped(process: &Process) -> bool {
+        fs::read_to_string(format!("/proc/{}/status", process.id())).unwrap().contains("State:\tT")
     }
 
     #[tokio::test]
@@ -169,7 +168,7 @@ mod tests {
         let processes = [(); 2].map(|()| {
             let mut command = Command::new("sleep");
             command.arg("600");
-            Child::start("sleep", command).unwrap()
+            Process::spawn("sleep", command).unwrap()
         });
         let fail_while_stopped = async |index: usize, _: &Arc<Watch>| -> anyhow::Result<()> {
             while !is_stopped(&processes[index]) {

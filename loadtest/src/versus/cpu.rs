@@ -16,13 +16,11 @@ use nix::{
     sched::{CpuSet, sched_getaffinity},
     unistd::Pid,
 };
+use testkit::Process;
 use tokio::{process::Command, time::Instant};
 
 use super::result::CoreUse;
-use crate::{
-    launch::{Child, READY_TIMEOUT},
-    process::TICK,
-};
+use crate::{launch::READY_TIMEOUT, process::TICK};
 
 /// Fraction of the proxy's core that is withheld.
 pub(super) const WITHHELD_SHARE: f64 = 0.5;
@@ -142,12 +140,12 @@ impl CoreTimes {
 
 /// Starts a process that occupies [`WITHHELD_SHARE`] of the proxy's core until it is killed. It needs real-time
 /// priority to preempt the proxy, so this returns `None` where that is not permitted, or without a dedicated core.
-pub(super) async fn throttle(cores: Option<&Cores>) -> anyhow::Result<Option<Child>> {
+pub(super) async fn throttle(cores: Option<&Cores>) -> anyhow::Result<Option<Process>> {
     let Some(cores) = cores else { return Ok(None) };
     let mut command = Command::new("taskset");
     command.args(["--cpu-list", &cores.proxy.to_string(), "chrt", "--fifo", "1"]).arg(env::current_exe()?).arg("hold");
-    let mut child = Child::start("hold", command)?;
-    match child.ready(READY_TIMEOUT, async |output| output.contains(READY_LINE).then_some(())).await {
+    let mut child = Process::spawn("hold", command.into_std())?;
+    match child.poll(READY_TIMEOUT, async |output| output.contains(READY_LINE).then_some(())).await {
         Ok(()) => Ok(Some(child)),
         Err(error) => {
             tracing::warn!("cannot throttle the proxy's core, so the load generator may limit the results: {error}");

@@ -48,7 +48,7 @@ impl Bench {
         };
 
         let (_fleet, replicas) = self.start(subject, 1, setup).await?;
-        let (host, pid, seed) = (&replicas[0].host, replicas[0].process.pid(), self.settings.seed);
+        let (host, pid, seed) = (&replicas[0].host, replicas[0].process.id(), self.settings.seed);
         let certificate = self.certificate(false);
         let idle = IdlePlan { connections: count, pid, settle: SETTLE_TIME };
         let run = match kind {

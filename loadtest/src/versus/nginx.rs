@@ -8,6 +8,7 @@ use std::{
     fs,
     net::SocketAddr,
     path::PathBuf,
+    process::Command,
     time::{Duration, Instant},
 };
 
@@ -19,15 +20,18 @@ use nix::sys::socket::{
 };
 use serde::Serialize;
 use tempfile::TempDir;
-use testkit::stub::ice::{MEDIA, Peer};
-use tokio::{process::Command, time::sleep};
+use testkit::{
+    Process,
+    stub::ice::{MEDIA, Peer},
+};
+use tokio::time::sleep;
 
 use super::{
     alternate::{Paused, TURN},
     cpu::{self, Cores},
 };
 use crate::{
-    launch::{Child, READY_TIMEOUT, default_binary},
+    launch::{READY_TIMEOUT, default_binary},
     result::Outcome,
     runtime::{count, duration},
     stats::{median, ratio},
@@ -130,7 +134,6 @@ pub(crate) async fn run(options: &Options) -> anyhow::Result<MediaRun> {
         }
         for mut relay in relays {
             relay.process.ensure_running().await?;
-            relay.process.terminate().await;
         }
     }
     Ok(run)
@@ -138,7 +141,7 @@ pub(crate) async fn run(options: &Options) -> anyhow::Result<MediaRun> {
 
 /// A running proxy with its flows.
 struct Relay {
-    process: Child,
+    process: Process,
     public: SocketAddr,
     bridge: Peer,
     /// The clients, each with its address as the bridge sees it.
@@ -177,9 +180,9 @@ async fn start(options: &Options, cores: &Cores, is_roompin: bool) -> anyhow::Re
         )
     };
     fs::write(&file, config)?;
-    let mut relay = Child::start(if is_roompin { "roompin-proxy" } else { "nginx" }, command)?;
+    let mut relay = Process::spawn(if is_roompin { "roompin-proxy" } else { "nginx" }, command)?;
     relay
-        .ready(
+        .poll(
             READY_TIMEOUT,
             async |output| {
                 if !is_roompin || output.contains("routing media") { arrived(&[public]) } else { None }

@@ -3,7 +3,7 @@
 use std::{sync::Arc, time::Duration};
 
 use anyhow::Context;
-use nix::sys::signal::Signal;
+use testkit::cpu_time;
 
 use super::{
     Bench, Setup,
@@ -15,7 +15,6 @@ use super::{
 use crate::{
     launch::{self, Coturn, Host},
     load::{self, Pace, RequestPlan, TunnelPlan, Watch, defaults, join, turn},
-    process::precise_cpu_time,
     stats::median,
 };
 
@@ -50,7 +49,6 @@ impl Bench {
         }
         if let Some(mut throttler) = throttler {
             throttler.ensure_running().await?;
-            throttler.terminate().await;
         }
         Ok(())
     }
@@ -152,7 +150,7 @@ impl Bench {
                 *results[subject].log_dropped.get_or_insert(0) += dropped;
             }
             if self.is_training {
-                replicas.remove(0).process.shut_down(Signal::SIGTERM, SHUTDOWN_TIMEOUT).await?;
+                replicas.remove(0).process.shut_down(SHUTDOWN_TIMEOUT).await?;
             }
             launch::kill_all(replicas).await?;
         }
@@ -178,7 +176,7 @@ impl Bench {
             for subject in self.subjects_where(|subject| subject.runs(Workload::RoundTrips)) {
                 let (_fleet, replicas) = self.start(subject, 1, Setup::default()).await?;
                 let (host, pid, result) =
-                    (&replicas[0].host, replicas[0].process.pid(), &mut runs[subject].rounds[round]);
+                    (&replicas[0].host, replicas[0].process.id(), &mut runs[subject].rounds[round]);
                 let plan = self.tunnel_plan(host, pace(half.tunnels));
                 let load = async |watch: &Arc<Watch>| load::tunnels(&plan, watch).await;
                 result.tunnels_half = Some(self.alone(pid, &plan.pace, load).await?);
@@ -209,9 +207,9 @@ impl Bench {
             run = &mut load => return Ok(Measured { run: run?, core: None }),
             () = warm_up => {}
         }
-        let (cpu, done, mut times) = (precise_cpu_time(pid)?, watch.done(), CoreTimes::default());
+        let (cpu, done, mut times) = (cpu_time(pid)?, watch.done(), CoreTimes::default());
         let run = times.during(self.cores.as_ref(), load).await?;
-        Ok(Measured { run, core: Some(times.core_use(precise_cpu_time(pid)? - cpu, watch.done() - done)) })
+        Ok(Measured { run, core: Some(times.core_use(cpu_time(pid)? - cpu, watch.done() - done)) })
     }
 
     fn tunnel_plan(&self, host: &Host, pace: Pace) -> TunnelPlan {

@@ -6,7 +6,11 @@ use anyhow::Context;
 use clap::Args;
 use serde::Serialize;
 use serde_json::Value;
-use tokio::time::{Instant, sleep};
+use testkit::cpu_time;
+use tokio::{
+    net::TcpSocket,
+    time::{Instant, sleep},
+};
 
 use super::{
     alternate::{self, Extent, until_stopped},
@@ -15,7 +19,6 @@ use super::{
 use crate::{
     launch::{self, Fleet, Proxy, Replica, Shard, default_binary, loopback_hosts, stubs},
     load::{self, RequestPlan, Watch, check_files, defaults},
-    process::precise_cpu_time,
     result::Outcome,
     runtime::{count, duration},
     stats::{median, ratio},
@@ -129,7 +132,7 @@ pub(crate) async fn run(options: &Options) -> anyhow::Result<ShardCostRun> {
 impl Case {
     async fn start(&self, shards: &[Shard], cores: Option<&Cores>, config: &str) -> anyhow::Result<(Fleet, Replica)> {
         let (proxy, shards) = (Proxy::Roompin(self.binary.clone()), shards[..self.shards].to_vec());
-        let fleet = Fleet::new(proxy, loopback_hosts(1)?, shards, &format!("threads: 1\n{config}"))?;
+        let fleet = Fleet::new(proxy, loopback_hosts(1), shards, &format!("threads: 1\n{config}"))?;
         let fleet = Fleet { core: cores.map(|cores| cores.proxy), ..fleet };
         let replica = fleet.start_all().await?.remove(0);
         Ok((fleet, replica))
@@ -141,17 +144,18 @@ impl Case {
         let (_fleet, replica) = self.start(&shards, cores, "").await?;
         // The first checks of a shard run at a shorter interval.
         sleep(time).await;
-        let (before, begun) = (precise_cpu_time(replica.process.pid())?, Instant::now());
+        let (before, begun) = (cpu_time(replica.process.id())?, Instant::now());
         sleep(time).await;
-        self.idle_cpu = (precise_cpu_time(replica.process.pid())? - before).div_duration_f64(begun.elapsed());
+        self.idle_cpu = (cpu_time(replica.process.id())? - before).div_duration_f64(begun.elapsed());
 
-        let mut stopped = Vec::new();
+        let (mut stopped, mut reserved) = (Vec::new(), Vec::new());
         for stub in stubs.drain(..STOPPED_SHARDS.min(self.shards.div_ceil(2))) {
             stopped.push(stub.name.clone());
-            let port = stub.addr.port();
+            let (address, socket) = (stub.addr, reserved.push_mut(TcpSocket::new_v4()?));
             stub.stop().await;
             // If another program listened on the port, the health checks would pass again.
-            launch::reserve_port(port)?;
+            socket.set_reuseaddr(true)?;
+            socket.bind(address)?;
         }
         let begun = Instant::now();
         while self.down_seconds.is_none() && begun.elapsed() < DETECTION_TIMEOUT {

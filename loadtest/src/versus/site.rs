@@ -5,7 +5,7 @@
 use std::{fs, net::SocketAddr, path::Path, sync::Arc, time::Duration};
 
 use anyhow::{Context, ensure};
-use testkit::stub::application::FILES;
+use testkit::{cpu_time, stub::application::FILES};
 use tokio::{process::Command, time::sleep};
 
 use super::{
@@ -19,7 +19,6 @@ use crate::{
     haproxy::{KUBERNETES, TUNED_WITH_CACHE},
     launch::{self, Fleet, Host, Proxy, Replica, Shard},
     load::{self, Pace, RequestPlan, TunnelPlan, defaults, join},
-    process::precise_cpu_time,
     stats::median,
     table::{Cell, Table, format_number},
 };
@@ -55,7 +54,7 @@ struct Site {
 impl Site {
     /// Returns the CPU time of all servers, and that of nginx alone, in µs.
     fn cpu_us(&self) -> anyhow::Result<[f64; 2]> {
-        let of = |server: &Replica| anyhow::Ok(precise_cpu_time(server.process.pid())?.as_secs_f64() * 1e6);
+        let of = |server: &Replica| anyhow::Ok(cpu_time(server.process.id())?.as_secs_f64() * 1e6);
         Ok([self.servers.iter().map(of).sum::<anyhow::Result<_>>()?, of(&self.servers[0])?])
     }
 }
@@ -115,7 +114,7 @@ impl Bench {
 
     /// Starts a shard's nginx with the application, and the proxy. `layout` is an argument of [`LAYOUT_SCRIPT`].
     async fn start_site(&self, nginx: &Path, layout: &str, proxy: Option<Proxy>) -> anyhow::Result<Site> {
-        let (host, proxy_host) = (Host::loopback(0)?, Host::loopback(0)?);
+        let (host, proxy_host) = (Host::loopback(), Host::loopback());
         let shard = Shard { address: host.admin, ..self.shards[0] };
         let ports = [shard.address, proxy_host.serve, host.peer, proxy_host.peer].map(|it| it.port().to_string());
         let is_proxy_first = layout == "plain" && proxy.is_some();

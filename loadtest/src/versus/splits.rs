@@ -103,11 +103,15 @@ impl Bench {
     }
 }
 
-/// Returns the number of decisions that Roompin's replicas have made after a peer timeout.
+/// Returns the number of decisions that Roompin's replicas have made after a peer timeout: claims without a response,
+/// plus unconfirmed decisions.
+#[expect(clippy::cast_possible_truncation, reason = "the values are counts, and the cast saturates")]
 async fn late(replicas: &[Replica]) -> anyhow::Result<u64> {
     let mut late = 0;
     for replica in replicas {
-        late += replica.metrics().await?.late_decisions();
+        let metrics = replica.metrics().await?;
+        late += metrics.sum("roompin_claim_seconds_count", "\"fallback\"") as u64;
+        late += metrics.count("roompin_claims_unconfirmed_total");
     }
     Ok(late)
 }

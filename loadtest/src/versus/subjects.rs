@@ -56,7 +56,7 @@ pub(super) struct Subject {
 impl Subject {
     /// Creates a subject that takes part in all measurements except splits.
     fn new(id: &'static str, name: String, version: String, proxy: Proxy) -> anyhow::Result<Self> {
-        let (extra_config, host) = (String::new(), Host::loopback(0)?);
+        let (extra_config, host) = (String::new(), Host::loopback());
         Ok(Self { id, name, version, proxy, extra_config, host, load: true, memory: true, turn: true, splits: false })
     }
 

@@ -6,14 +6,9 @@ use std::{
     process::{Child, ChildStdout, Command, Output, Stdio},
 };
 
-use parking_lot::Mutex;
 use serde_json::Value;
 
 use super::{FAKE_PROXY, LOADTEST, output_text, proxy, run};
-
-/// Held while a demo runs. A demo considers ports 8080 and 8081 free until a proxy listens on them, so two demos that
-/// start together would both choose them.
-static PREFERRED_PORTS: Mutex<()> = Mutex::new(());
 
 /// Parses the JSON line on stdout, and returns its counts of rooms, participants, splits and errors.
 fn verdict(output: &Output) -> [u64; 4] {
@@ -26,7 +21,6 @@ fn verdict(output: &Output) -> [u64; 4] {
 
 #[test]
 fn demo_passes_with_roompin() {
-    let _ports = PREFERRED_PORTS.lock();
     let output = run("demo --once --duration 3s --proxy", &[&proxy()]);
     let [rooms, participants, splits, errors] = verdict(&output);
     assert_eq!((rooms, splits, errors, output.status.code()), (8, 0, 0, Some(0)), "{}", output_text(&output));
@@ -37,7 +31,6 @@ fn demo_passes_with_roompin() {
 
 #[test]
 fn demo_reports_splits_and_startup_failures() {
-    let _ports = PREFERRED_PORTS.lock();
     let demo = |random: &str| {
         let mut demo = Command::new(LOADTEST);
         demo.args(["demo", "--once", "--duration", "2s", "--proxy", FAKE_PROXY])
@@ -117,7 +110,6 @@ fn kill(signal: &str, pid: u32) {
 
 #[test]
 fn meetings_survive_the_three_steps_and_the_actions_of_a_visitor() {
-    let _ports = PREFERRED_PORTS.lock();
     let mut demo = Demo::start();
 
     for (next, expected) in [("2 of 3", "continues on"), ("3 of 3", "No room moved"), ("Your turn", "continues on")] {
@@ -142,8 +134,6 @@ fn meetings_survive_the_three_steps_and_the_actions_of_a_visitor() {
 
 #[test]
 fn crashed_proxy_is_an_error_but_a_killed_one_is_not() {
-    let _ports = PREFERRED_PORTS.lock();
-
     for (signal, code, expected) in [("-KILL", 0, "proxy-1 was stopped"), ("-VTALRM", 1, "proxy-1 has crashed")] {
         let mut demo = Demo::start();
         kill(signal, demo.children()[0]);

@@ -1,7 +1,8 @@
 //! Reserves ports for tests. A reservation is effective even before a server listens on the port.
 
 use std::{
-    net::SocketAddr,
+    io::ErrorKind,
+    net::{Ipv6Addr, SocketAddr, TcpListener},
     os::{
         linux::net::SocketAddrExt,
         unix::net::{self as unix, UnixDatagram},
@@ -34,16 +35,26 @@ impl Port {
         let start = u16::try_from(std::process::id() * 37 % u32::from(span)).expect("below span");
         for _ in 0..span {
             let step = NEXT.fetch_add(1, Ordering::Relaxed) % span;
-            let number = RANGE.start + (start + step) % span;
-            let name =
-                unix::SocketAddr::from_abstract_name(format!("roompin-test-port-{number}")).expect("a short name");
-            if let Ok(lock) = UnixDatagram::bind_addr(&name)
-                && is_free(number)
-            {
-                return Self { number, _lock: lock };
+            if let Some(port) = Self::try_reserve(RANGE.start + (start + step) % span) {
+                return port;
             }
         }
         panic!("no free port in {RANGE:?}");
+    }
+
+    /// Reserves the given port if it is unused, and another one otherwise.
+    pub fn prefer(number: u16) -> Self {
+        // `curl localhost:8080` tries `::1` first, where an unrelated server would receive the request.
+        if TcpListener::bind((Ipv6Addr::LOCALHOST, number)).is_err_and(|error| error.kind() == ErrorKind::AddrInUse) {
+            return Self::reserve();
+        }
+        Self::try_reserve(number).unwrap_or_else(Self::reserve)
+    }
+
+    fn try_reserve(number: u16) -> Option<Self> {
+        let name = unix::SocketAddr::from_abstract_name(format!("roompin-test-port-{number}")).expect("a short name");
+        let lock = UnixDatagram::bind_addr(&name).ok()?;
+        is_free(number).then_some(Self { number, _lock: lock })
     }
 
     /// The address to listen on and to connect to.
@@ -58,4 +69,20 @@ fn is_free(port: u16) -> bool {
     let probe = TcpSocket::new_v4().expect("a socket");
     probe.set_reuseaddr(true).expect("a valid socket option");
     probe.bind(SocketAddr::from(([127, 0, 0, 1], port))).is_ok()
+}
+
+// Uses real sockets.
+#[test]
+fn preferred_port_is_avoided_if_it_is_reserved_or_in_use() {
+    let (reserved, server) = (Port::reserve(), TcpListener::bind("127.0.0.1:0").unwrap());
+    for taken in [reserved.address(), server.local_addr().unwrap()] {
+        assert_ne!(Port::prefer(taken.port()).address(), taken);
+    }
+
+    // A socket that does not listen keeps other programs from being assigned its port, but lets a server bind it.
+    let unused = TcpSocket::new_v4().unwrap();
+    unused.set_reuseaddr(true).unwrap();
+    unused.bind(([127, 0, 0, 1], 0).into()).unwrap();
+    let number = unused.local_addr().unwrap().port();
+    assert_eq!(Port::prefer(number).number, number);
 }

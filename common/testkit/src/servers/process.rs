@@ -1,8 +1,15 @@
-//! Child processes for tests: working directory, log, resource usage and termination.
+//! Child processes: start, readiness, log, signals and termination.
+//!
+//! Methods that return an `io::Result` serve `roompin-loadtest`, which must not panic. The others fail the test.
+
+mod log;
+
+#[cfg(test)]
+mod tests;
 
 use std::{
-    fs,
-    fs::File,
+    fs, io,
+    os::unix::process::CommandExt,
     path::{Path, PathBuf},
     process::{Child, Command, ExitStatus, Stdio},
     sync::Arc,
@@ -10,36 +17,54 @@ use std::{
 };
 
 use jiff::Timestamp;
-use rustix::process::{Pid, Resource, Rlimit, Signal, getrlimit, kill_process, setrlimit};
+use nix::{
+    sys::signal::{Signal, kill},
+    unistd::Pid,
+};
 use tempfile::TempDir;
 use tokio::time::{Instant, sleep};
 
-use super::wait::{WAIT_TIMEOUT, poll_until};
+use self::log::Log;
+use super::{
+    resources::memory_kib,
+    wait::{WAIT_TIMEOUT, poll_until},
+};
 
 /// Maximum number of log lines printed when a test fails.
 const MAX_LOG_LINES: usize = 60;
+const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
-/// A server process started by a test and killed when dropped.
-///
-/// It stays in the test's process group, so it also terminates when a terminal signals that group.
+/// A server process that is killed when dropped.
+#[derive(Debug)]
 pub struct Process {
     name: String,
     child: Child,
-    directory: Arc<TempDir>,
+    log: Log,
     command: Command,
     terminates_on_drop: bool,
 }
 
 impl Process {
     /// Starts the command in the given temporary directory, and redirects stdout and stderr to a log file there.
+    ///
+    /// The process stays in the test's process group, so it also terminates when a terminal signals that group.
     pub fn start(name: &str, directory: impl Into<Arc<TempDir>>, mut command: Command) -> Self {
         let directory = directory.into();
-        let log =
-            File::options().create(true).append(true).open(directory.path().join("log")).expect("open a log file");
-        command.current_dir(directory.path()).stdin(Stdio::null());
-        command.stdout(log.try_clone().expect("share the log file")).stderr(log);
-        let child = spawn(&mut command);
-        Self { name: name.to_owned(), child, directory, command, terminates_on_drop: false }
+        command.current_dir(directory.path());
+        Self::new(name, command, Log::File(directory)).unwrap_or_else(|error| panic!("{name}: {error}"))
+    }
+
+    /// Starts the command with its output on a pipe, and keeps only the end of that output as the log.
+    ///
+    /// The process gets its own process group, so that Ctrl-C reaches only the caller, which then stops it.
+    pub fn spawn(name: &str, mut command: Command) -> io::Result<Self> {
+        command.process_group(0);
+        Self::new(name, command, Log::Tail(Arc::default()))
+    }
+
+    fn new(name: &str, mut command: Command, log: Log) -> io::Result<Self> {
+        let child = spawn(&mut command, &log)?;
+        Ok(Self { name: name.to_owned(), child, log, command, terminates_on_drop: false })
     }
 
     /// Sends SIGTERM instead of SIGKILL when this value is dropped, for a process that must stop its own children.
@@ -53,17 +78,42 @@ impl Process {
     pub async fn ready(&mut self, probe: impl AsyncFn() -> bool) {
         let deadline = Instant::now() + WAIT_TIMEOUT;
         while !probe().await {
-            if let Some(status) = self.exited() {
-                panic!("{} exited before it was ready: {status}\n{}", self.name, self.log());
-            }
-            assert!(Instant::now() < deadline, "{} not ready within {WAIT_TIMEOUT:?}\n{}", self.name, self.log());
-            sleep(Duration::from_millis(20)).await;
+            self.ensure_running().await.unwrap_or_else(|error| panic!("{error}"));
+            assert!(Instant::now() < deadline, "{}", self.error(&format!("not ready after {WAIT_TIMEOUT:?}")));
+            sleep(POLL_INTERVAL).await;
         }
     }
 
-    /// Returns everything that the process has printed so far, including output from before restarts.
+    /// Polls `check` with the log until it returns a value. Fails if the process exits or `limit` passes first.
+    pub async fn poll<T>(&mut self, limit: Duration, mut check: impl AsyncFnMut(&str) -> Option<T>) -> io::Result<T> {
+        let deadline = Instant::now() + limit;
+        while Instant::now() < deadline {
+            self.ensure_running().await?;
+            if let Some(value) = check(&self.log()).await {
+                return Ok(value);
+            }
+            sleep(POLL_INTERVAL).await;
+        }
+        Err(self.error(&format!("not ready after {limit:?}")))
+    }
+
+    /// Fails if the process has exited. The error includes the log.
+    pub async fn ensure_running(&mut self) -> io::Result<()> {
+        let Some(status) = self.child.try_wait()? else { return Ok(()) };
+
+        self.log.drain().await;
+        Err(self.error(&format!("exited ({status})")))
+    }
+
+    fn error(&self, state: &str) -> io::Error {
+        let log = self.log();
+        let output = if log.is_empty() { "(none)" } else { log.trim_end() };
+        io::Error::other(format!("{}: {state}. Last output:\n{output}", self.name))
+    }
+
+    /// Returns what the process has printed so far, including output from before restarts.
     pub fn log(&self) -> String {
-        String::from_utf8_lossy(&fs::read(self.directory().join("log")).unwrap_or_default()).into_owned()
+        self.log.read()
     }
 
     /// Waits for a log line that contains all the given fragments, and returns it. Waiting is necessary because a
@@ -83,9 +133,10 @@ impl Process {
         lines.filter_map(|line| line.split_ascii_whitespace().next()?.parse().ok()).collect()
     }
 
-    /// Returns the directory that holds the process's configuration, log and data.
+    /// Returns the directory that holds the process's configuration, log and data, as passed to [`Process::start`].
     pub fn directory(&self) -> &Path {
-        self.directory.path()
+        let Log::File(directory) = &self.log else { panic!("{} has no directory", self.name) };
+        directory.path()
     }
 
     /// The process id.
@@ -95,9 +146,7 @@ impl Process {
 
     /// Resident memory in bytes.
     pub fn rss(&self) -> u64 {
-        let status = fs::read_to_string(format!("/proc/{}/status", self.id())).expect("read the process status");
-        let line = status.lines().find_map(|line| line.strip_prefix("VmRSS:")).expect("VmRSS");
-        line.trim().trim_end_matches(" kB").parse::<u64>().expect("a number") * 1024
+        memory_kib(self.id(), "VmRSS").expect("read the process status") * 1024
     }
 
     /// Waits up to 10 s for resident memory to stop changing, and returns it.
@@ -139,15 +188,26 @@ impl Process {
         assert!(status.is_ok_and(|status| status.success()), "cannot send {signal} to {}", self.name);
     }
 
+    /// Sends a signal. The process must not have been reported as exited, because its ID may have been reused.
+    pub fn try_signal(&self, signal: Signal) -> io::Result<()> {
+        Ok(kill(Pid::from_raw(self.id().cast_signed()), signal)?)
+    }
+
     /// Waits for the process to exit. Panics with the log if it is still running after `limit`.
     pub async fn wait(&mut self, limit: Duration) -> ExitStatus {
+        self.try_wait(limit).await.unwrap_or_else(|error| panic!("{error}"))
+    }
+
+    async fn try_wait(&mut self, limit: Duration) -> io::Result<ExitStatus> {
         let deadline = Instant::now() + limit;
         loop {
-            if let Some(status) = self.exited() {
-                return status;
+            if let Some(status) = self.child.try_wait()? {
+                return Ok(status);
             }
-            assert!(Instant::now() < deadline, "{} is still running after {limit:?}\n{}", self.name, self.log());
-            sleep(Duration::from_millis(20)).await;
+            if Instant::now() >= deadline {
+                return Err(self.error(&format!("still running after {limit:?}")));
+            }
+            sleep(POLL_INTERVAL).await;
         }
     }
 
@@ -157,10 +217,20 @@ impl Process {
         assert!(self.wait(WAIT_TIMEOUT).await.success(), "{}", self.log());
     }
 
+    /// Sends SIGTERM, and fails unless the process exits successfully within `limit`.
+    pub async fn shut_down(&mut self, limit: Duration) -> io::Result<()> {
+        self.ensure_running().await?;
+        self.try_signal(Signal::SIGTERM)?;
+        match self.try_wait(limit).await? {
+            status if status.success() => Ok(()),
+            _ => self.ensure_running().await,
+        }
+    }
+
     /// Kills the process if it is running, and starts it again with the same command, directory, ports and log file.
     pub fn restart(&mut self) {
         self.kill();
-        self.child = spawn(&mut self.command);
+        self.child = spawn(&mut self.command, &self.log).unwrap_or_else(|error| panic!("{}: {error}", self.name));
     }
 }
 
@@ -168,7 +238,7 @@ impl Drop for Process {
     fn drop(&mut self) {
         // This code must not panic, because a failing test is already unwinding.
         if self.terminates_on_drop && matches!(self.child.try_wait(), Ok(None)) {
-            let _ = kill_process(Pid::from_child(&self.child), Signal::TERM);
+            let _ = self.try_signal(Signal::SIGTERM);
         } else {
             let _ = self.child.kill();
             let _ = self.child.wait();
@@ -182,8 +252,14 @@ impl Drop for Process {
     }
 }
 
-fn spawn(command: &mut Command) -> Child {
-    command.spawn().unwrap_or_else(|error| panic!("cannot start {command:?}: {error}"))
+fn spawn(command: &mut Command, log: &Log) -> io::Result<Child> {
+    let output = log.open()?;
+    let child = command.stdin(Stdio::null()).stdout(output.try_clone()?).stderr(output).spawn();
+    // A pipe would not end while the command holds a copy of it.
+    command.stdout(Stdio::null()).stderr(Stdio::null());
+
+    let program = command.get_program().display();
+    child.map_err(|error| io::Error::new(error.kind(), format!("cannot run {program}: {error}")))
 }
 
 /// Returns the path of an installed program. If it is missing, panics with the command that installs it.
@@ -204,17 +280,4 @@ pub async fn http_status(url: &str) -> Option<u16> {
     let client = reqwest::Client::builder().no_proxy().timeout(Duration::from_secs(2)).build().ok()?;
     let result = client.get(url).send().await.ok()?;
     Some(result.status().as_u16())
-}
-
-/// Raises the open file limit to `needed` for this process and the proxies that it starts. A login shell's soft limit
-/// is only 1,024.
-pub fn raise_file_limit(needed: u64) {
-    let limit = getrlimit(Resource::Nofile);
-    // A limit of `None` means unlimited.
-    if limit.current.is_some_and(|current| current < needed) {
-        let raised = Rlimit { current: Some(limit.maximum.map_or(needed, |max| max.min(needed))), ..limit };
-        setrlimit(Resource::Nofile, raised).expect("raise the soft limit of open files");
-    }
-    let current = getrlimit(Resource::Nofile).current;
-    assert!(current.is_none_or(|current| current >= needed), "this test needs {needed} open files: raise `ulimit -Hn`");
 }

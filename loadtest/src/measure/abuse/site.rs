@@ -2,7 +2,11 @@
 
 use std::{any::Any, net::Ipv4Addr, sync::Arc};
 
-use testkit::netns::{self, hub};
+use testkit::{
+    memory_kib,
+    netns::{self, hub},
+    tls::loopback_pem_file,
+};
 
 use super::{cgroup::Cgroup, greedy::Target};
 use crate::{
@@ -34,7 +38,7 @@ impl Site {
     /// Starts the site. `wrapper` is a command that runs the proxy.
     pub(super) async fn start(proxy: &Proxy, host: Host, wrapper: &[&str]) -> anyhow::Result<Self> {
         let (stubs, shards) = launch::stub_processes_at(hub::ADDRESS, 2, &[]).await?;
-        let certificate = launch::certificate()?;
+        let certificate = loopback_pem_file(&rcgen::PKCS_ECDSA_P256_SHA256)?;
 
         let mut fleet = Fleet::new(proxy.clone(), vec![host.clone()], shards, "")?;
         fleet.table_size = 1_000_000;
@@ -53,9 +57,9 @@ impl Site {
     pub(super) async fn stop(self) -> (bool, u64) {
         let mut process = self.replica.process;
         let survived = process.ensure_running().await.is_ok();
-        let resident = process::memory_kib(process.pid(), "VmHWM").unwrap_or(0) << 10;
+        let resident = memory_kib(process.id(), "VmHWM").unwrap_or(0) << 10;
 
-        process.terminate().await;
+        process.kill();
         (survived, self.cgroup.map_or(resident, |cgroup| cgroup.peak()) >> 20)
     }
 }

@@ -2,7 +2,9 @@
 
 use std::collections::BTreeMap;
 
-use crate::launch::{Metrics, Replica, label};
+use testkit::Metrics;
+
+use crate::launch::Replica;
 
 /// Budget for the p99 of claim latency. It equals a bucket bound of the proxy's histogram, so the comparison is exact.
 pub(super) const MAX_P99_MS: f64 = 10.0;
@@ -22,7 +24,7 @@ impl Claims {
 
     fn add(&mut self, metrics: &Metrics) {
         for (labels, count) in metrics.series("roompin_claim_seconds_bucket") {
-            if let Some(seconds) = label(labels, "le").and_then(|bound| bound.parse::<f64>().ok()) {
+            if let Some(seconds) = Metrics::label(labels, "le").and_then(|bound| bound.parse::<f64>().ok()) {
                 // `+Inf` saturates to `u64::MAX`.
                 #[expect(clippy::cast_possible_truncation, reason = "the cast saturates")]
                 let micros = (seconds * 1_000_000.0).round() as u64;

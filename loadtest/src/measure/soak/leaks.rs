@@ -3,8 +3,7 @@
 use std::time::Duration;
 
 use serde::Serialize;
-
-use crate::launch::Metrics;
+use testkit::Metrics;
 
 /// Tolerated memory growth in MiB per hour, because an allocator may retain freed memory. The effective limit is this
 /// value or [`MAX_SHARE_PER_HOUR`] of the resident memory, whichever is larger.
@@ -36,7 +35,7 @@ impl Sample {
     pub(super) fn read(at: Duration, metrics: &Metrics) -> Self {
         Self {
             seconds: at.as_secs_f64(),
-            rss_mib: metrics.sum("process_resident_memory_bytes") / 1_048_576.0,
+            rss_mib: metrics.sum("process_resident_memory_bytes", "") / 1_048_576.0,
             fds: metrics.count("process_open_fds"),
             tasks: metrics.count("roompin_runtime_alive_tasks"),
             connections: metrics.count("roompin_connections_open"),

@@ -2,10 +2,10 @@
 
 use std::{fmt::Write as _, net::SocketAddr};
 
-use loadtest::haproxy::{CONSISTENT_HASH, KUBERNETES, TemplateValues, render, send_command};
+use loadtest::haproxy::{CONSISTENT_HASH, KUBERNETES, TemplateValues, render};
 use serde_json::Value;
 use tempfile::TempDir;
-use testkit::stub::StubShard;
+use testkit::{haproxy::send_command, stub::StubShard};
 
 use crate::support::{
     Port, Process, TestProxy,

@@ -2,9 +2,10 @@
 
 use std::{net::SocketAddr, path::Path};
 
-use loadtest::haproxy::send_command;
-
-use testkit::stub::{SHARD_HEADER, StubShard};
+use testkit::{
+    haproxy::send_command,
+    stub::{SHARD_HEADER, StubShard},
+};
 use tokio::{
     io::{AsyncReadExt, AsyncWriteExt},
     net::TcpStream,

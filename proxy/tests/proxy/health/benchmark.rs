@@ -2,7 +2,7 @@
 
 use std::{env, fs, time::Duration};
 
-use loadtest::load::cpu_time;
+use testkit::cpu_time;
 use tokio::time::sleep;
 
 use super::shard::{OPEN, Shards};

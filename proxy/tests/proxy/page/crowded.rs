@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use loadtest::load::cpu_time;
+use testkit::cpu_time;
 use tokio::time::{Instant, sleep};
 
 use super::{browser::Browser, timings};

@@ -1,6 +1,6 @@
 //! Requests that name their room or tenant elsewhere or not at all, and bridge WebSockets that name no shard.
 
-use loadtest::haproxy::send_command;
+use testkit::haproxy::send_command;
 
 use crate::{
     support::{

@@ -127,11 +127,9 @@ async fn define(client: &Client, file: &Path) -> Result<String> {
 async fn wait_until_served(processes: &mut Processes, client: &Client, path: &str) -> Result<()> {
     let deadline = Instant::now() + READY_TIMEOUT;
     while let Err(error) = client.request_text(Request::get(path).body(Vec::new())?).await {
-        processes.check()?;
+        processes.check().await?;
         if Instant::now() >= deadline {
-            return Err(
-                format!("timed out waiting for {path}: {error}\n{}", processes.log_tail("kube-apiserver")).into()
-            );
+            return Err(format!("timed out waiting for {path}: {error}\n{}", processes.logs()).into());
         }
         tokio::time::sleep(POLL_INTERVAL).await;
     }

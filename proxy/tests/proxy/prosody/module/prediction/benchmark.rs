@@ -6,7 +6,7 @@ use std::{
 };
 
 use futures_util::{StreamExt, stream};
-use loadtest::load::cpu_time;
+use testkit::cpu_time;
 use tokio::time::sleep;
 
 use crate::{
