@@ -55,10 +55,10 @@ fn dockerfile_matches_workspace() {
 
 #[test]
 fn rbac_rules_match_in_all_copies() {
-    let base = &yaml("deploy/kustomize/base/role.yaml")["rules"];
-    assert!(base.as_array().unwrap().len() > 5);
-    for copy in ["deploy/kustomize/overlays/cluster-wide/cluster-role.yaml", "deploy/helm/roompin/files/rules.yaml"] {
-        assert_eq!(&yaml(copy)["rules"], base, "{copy} differs from deploy/kustomize/base/role.yaml: copy the rules");
+    let rules = &yaml("deploy/helm/roompin/files/rules.yaml")["rules"];
+    assert!(rules.as_array().unwrap().len() > 5);
+    for copy in ["deploy/kustomize/base/role.yaml", "deploy/kustomize/overlays/cluster-wide/cluster-role.yaml"] {
+        assert_eq!(&yaml(copy)["rules"], rules, "{copy} differs from the chart's rules: run `make manifest`");
     }
 }
 

@@ -2,7 +2,7 @@
 {{- $labels := dict "root" . "component" "controller" }}
 {{- $name := printf "%s-controller" (include "roompin.name" .) }}
 {{- $wide := .Values.controller.clusterWide }}
-{{- /* A test checks that these rules equal those of the kustomize base. */}}
+{{- /* `make manifest` copies these rules to kustomize. A test fails if a rule is unused or missing. */}}
 apiVersion: rbac.authorization.k8s.io/v1
 kind: {{ ternary "ClusterRole" "Role" $wide }}
 metadata:

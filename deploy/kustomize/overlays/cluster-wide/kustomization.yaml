@@ -1,4 +1,4 @@
-# Installs the controller for all namespaces. A test checks that its ClusterRole has the same rules as the base's Role.
+# Installs the controller for all namespaces.
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
 namespace: roompin-system
