@@ -63,7 +63,7 @@ impl Crowd {
 
     async fn open_short_rooms(self: Arc<Self>, mut rng: StdRng) {
         let mut tasks = JoinSet::new();
-        for number in 1.. {
+        for number in 1..=u32::MAX {
             sleep(Duration::from_millis(rng.random_range(NEW_ROOM_INTERVAL_MS))).await;
             for _ in 0..NEW_ROOM_SIZE {
                 let mut participant = self.participant(format!("new-{number}"), &mut rng);
