@@ -170,6 +170,14 @@ impl IdleRun {
     pub(crate) fn total_bytes_per_tunnel(&self) -> Option<f64> {
         Some(self.bytes_per_tunnel + self.kernel_bytes_per_tunnel?)
     }
+
+    pub(crate) fn summary(&self) -> String {
+        let Self { target, tunnels, rss_before_kib, rss_after_kib, bytes_per_tunnel, accept_seconds, .. } = self;
+        format!(
+            "{tunnels} idle tunnels through {target}: {bytes_per_tunnel:.0} bytes each ({rss_before_kib} KiB before, \
+             {rss_after_kib} KiB after), opened in {accept_seconds:.2} s"
+        )
+    }
 }
 
 impl Latency {

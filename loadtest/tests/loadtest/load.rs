@@ -2,9 +2,8 @@
 
 use std::{fs, net::SocketAddr, process::Command};
 
-use testkit::stub::StubShard;
-
 use serde_json::Value;
+use testkit::stub::StubShard;
 
 use super::{LOADTEST, output_text, run};
 

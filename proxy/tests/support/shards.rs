@@ -11,7 +11,6 @@ use std::{
 };
 
 use testkit::stub::StubShard;
-
 use tokio::{io::AsyncWriteExt, net::TcpListener, task::JoinSet};
 
 use super::wire::Wire;

@@ -7,7 +7,7 @@ pub const SHARD_HEADER: &str = "x-stub-shard";
 /// Header in which Jitsi's web server names the shard; see [`super::StubOptions::jitsi_header`].
 pub(crate) const JITSI_HEADER: &str = "x-jitsi-shard";
 
-/// Query parameter that sets the size of the response body, up to [`MAX_RESPONSE_BYTES`].
+/// Query parameter that sets the size of the response body, up to [`super::StubShard::MAX_ANSWER`].
 pub const RESPONSE_SIZE_PARAM: &str = "bytes";
 
 /// If this is the first message in a tunnel, the stub replies with its name instead of an echo.

@@ -7,9 +7,8 @@ mod two_machines;
 
 use std::collections::BTreeMap;
 
-use testkit::stub::ice::request;
-
 use serde_json::{Map, Value, json};
+use testkit::stub::ice::request;
 
 use super::machine::Machine;
 use crate::{

@@ -4,7 +4,6 @@
 use std::{net::TcpListener, time::Duration};
 
 use testkit::stub::StubShard;
-
 use tokio::{
     net::TcpStream,
     time::{Instant, timeout},

@@ -3,7 +3,6 @@
 use std::fs;
 
 use testkit::stub::ice::Peer;
-
 use tokio::net::TcpListener;
 
 use super::addresses::DeadPort;

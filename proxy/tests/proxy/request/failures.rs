@@ -3,7 +3,6 @@
 use std::time::Duration;
 
 use testkit::stub::StubShard;
-
 use tokio::{
     io::AsyncWriteExt,
     task::JoinSet,
