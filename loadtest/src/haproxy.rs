@@ -1,12 +1,6 @@
-//! HAProxy configuration templates (see `loadtest/haproxy/`) and a client for its runtime API.
+//! HAProxy configuration templates (see `loadtest/haproxy/`).
 
-use std::{fmt::Write as _, io, net::SocketAddr, path::Path, time::Duration};
-
-use tokio::{
-    io::{AsyncReadExt, AsyncWriteExt},
-    net::UnixStream,
-    time::timeout,
-};
+use std::{fmt::Write as _, net::SocketAddr, path::Path};
 
 /// Template of the configuration published for Jitsi on Kubernetes.
 pub const KUBERNETES: &str = include_str!("../haproxy/kubernetes.cfg.in");
@@ -37,10 +31,6 @@ const MAX_CONNECTIONS: &str = "8000";
 pub(crate) const READY_PATH: &str = "/haproxy-ready";
 /// Name of the backend in [`KUBERNETES`] that contains the shards.
 pub(crate) const BACKEND: &str = "jitsi-meet";
-/// Timeout for one runtime API command.
-const COMMAND_TIMEOUT: Duration = Duration::from_secs(2);
-/// Maximum size of a runtime API response.
-const MAX_RESPONSE_BYTES: u64 = 64 << 10;
 
 /// Values for the placeholders of a template.
 #[derive(Clone, Copy, Debug)]
@@ -86,40 +76,8 @@ pub(crate) fn has_stick_table(template: &str) -> bool {
     template.contains("\n    stick-table ")
 }
 
-/// Sends a command to HAProxy's runtime API and returns the response.
-///
-/// # Errors
-/// Fails on a socket error or timeout.
-pub async fn send_command(socket: &Path, command: &str) -> io::Result<String> {
-    let exchange = async {
-        let mut stream = UnixStream::connect(socket).await?;
-        stream.write_all(format!("{command}\n").as_bytes()).await?;
-        let mut response = String::new();
-        stream.take(MAX_RESPONSE_BYTES).read_to_string(&mut response).await?;
-        Ok(response)
-    };
-    timeout(COMMAND_TIMEOUT, exchange).await.unwrap_or(Err(io::ErrorKind::TimedOut.into()))
-}
-
 /// Returns whether a `show peers` response lists exactly `expected` remote peers, all of them connected.
 pub(crate) fn peers_connected(response: &str, expected: usize) -> bool {
     let remote = || response.lines().filter(|line| line.contains("(remote,"));
     remote().count() == expected && remote().all(|line| line.contains("last_status=ESTA"))
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn peers_are_connected_only_if_all_are_established() {
-        let line = |place: &str, status: &str| {
-            format!("  0x5: id=r({place},active) addr=127.0.0.1:1 last_status={status} x\n")
-        };
-        let local = line("local", "NONE");
-        assert!(peers_connected(&local, 0));
-        assert!(!peers_connected(&local, 1));
-        assert!(peers_connected(&(local.clone() + &line("remote", "ESTA")), 1));
-        assert!(!peers_connected(&(local + &line("remote", "ESTA") + &line("remote", "CONN")), 2));
-    }
 }

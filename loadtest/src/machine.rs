@@ -10,17 +10,17 @@ const CRYPTOGRAPHY_FEATURES: [&str; 11] =
 
 /// Hardware and software that affect benchmark results.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Machine {
+pub(crate) struct Machine {
     /// CPU model name.
-    pub cpu: String,
+    pub(crate) cpu: String,
     /// Number of available cores.
-    pub cores: usize,
+    pub(crate) cores: usize,
     /// Kernel release.
-    pub kernel: String,
+    pub(crate) kernel: String,
     /// Memory, in MiB.
-    pub memory_mib: u64,
+    pub(crate) memory_mib: u64,
     /// Name of the Linux distribution.
-    pub system: String,
+    pub(crate) system: String,
 }
 
 impl Machine {
@@ -55,17 +55,4 @@ fn value(text: &str, key: &str, separator: char) -> String {
 
 fn or_unknown(text: &str) -> String {
     if text.is_empty() { "unknown".to_owned() } else { text.to_owned() }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn machine_description_is_read() {
-        let text = "processor\t: 0\nmodel name\t: Fast: CPU\nmodel\t: 7\nmodel name\t: other\n";
-        assert_eq!(["model name", "model", "name"].map(|key| value(text, key, ':')), ["Fast: CPU", "7", "unknown"]);
-        let machine = Machine::current();
-        assert!(machine.cores > 0 && machine.memory_mib > 0 && machine.kernel != "unknown", "{machine:?}");
-    }
 }

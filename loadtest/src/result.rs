@@ -2,10 +2,8 @@
 //!
 //! The suffix of a field's name gives its unit.
 
-pub(crate) mod chaos;
-
-use clap::ValueEnum;
 use serde::{Deserialize, Serialize};
+use testkit::participant::Transport;
 
 /// The result of a command.
 pub(crate) trait Outcome: Serialize {
@@ -53,22 +51,6 @@ pub(crate) enum Mode {
         /// Messages per second, over all connections.
         per_second: f64,
     },
-}
-
-/// The transport with which participants join a conference.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, ValueEnum, Serialize, Deserialize)]
-#[serde(rename_all = "lowercase")]
-pub enum Transport {
-    /// A WebSocket
-    Websocket,
-    /// A BOSH session
-    Bosh,
-    /// One GET of /http-bind
-    #[serde(rename = "plain")]
-    Get,
-    /// One POST to /http-bind
-    #[serde(rename(serialize = "plain"))]
-    Post,
 }
 
 /// Results of measuring round trips through tunnels.
@@ -188,6 +170,14 @@ impl IdleRun {
     pub(crate) fn total_bytes_per_tunnel(&self) -> Option<f64> {
         Some(self.bytes_per_tunnel + self.kernel_bytes_per_tunnel?)
     }
+
+    pub(crate) fn summary(&self) -> String {
+        let Self { target, tunnels, rss_before_kib, rss_after_kib, bytes_per_tunnel, accept_seconds, .. } = self;
+        format!(
+            "{tunnels} idle tunnels through {target}: {bytes_per_tunnel:.0} bytes each ({rss_before_kib} KiB before, \
+             {rss_after_kib} KiB after), opened in {accept_seconds:.2} s"
+        )
+    }
 }
 
 impl Latency {
@@ -195,23 +185,6 @@ impl Latency {
         let ms = |us: u64| format!("{}.{:03} ms", us / 1_000, us % 1_000);
         let [p50, p90, p99, p999, max] = [self.p50_us, self.p90_us, self.p99_us, self.p999_us, self.max_us].map(ms);
         format!("p50 {p50}, p90 {p90}, p99 {p99}, p99.9 {p999}, max {max}")
-    }
-}
-
-impl Outcome for TunnelRun {
-    fn summary(&self) -> String {
-        let Self { target, tunnels, connects_per_second, per_second, round_trips, seconds, errors, .. } = self;
-        format!(
-            "{tunnels} tunnels through {target}, opened at {connects_per_second:.0} per second\n\
-             {per_second:.0} round trips per second ({round_trips} in {seconds:.2} s)\n{}\n\
-             {errors} errors; the generator used {:.0}% of its core",
-            self.latency.summary(),
-            self.generator_cpu * 100.0
-        )
-    }
-
-    fn passed(&self) -> bool {
-        self.errors == 0 && self.round_trips > 0
     }
 }
 
@@ -246,20 +219,5 @@ impl Outcome for ConferenceRun {
 
     fn passed(&self) -> bool {
         self.splits == 0 && self.errors == 0 && self.rooms > 0
-    }
-}
-
-impl Outcome for IdleRun {
-    fn summary(&self) -> String {
-        let Self { target, tunnels, tls, rss_before_kib, rss_after_kib, bytes_per_tunnel, accept_seconds, .. } = self;
-        let tls_suffix = if *tls { " over TLS" } else { "" };
-        format!(
-            "{tunnels} idle tunnels{tls_suffix} through {target}: {bytes_per_tunnel:.0} bytes each ({rss_before_kib} KiB before, \
-             {rss_after_kib} KiB after), opened in {accept_seconds:.2} s"
-        )
-    }
-
-    fn passed(&self) -> bool {
-        true
     }
 }

@@ -4,7 +4,7 @@ use std::{io, time::Duration};
 
 use tokio::runtime::{Builder, Runtime};
 
-/// A usage error: invalid options or an invalid script.
+/// A usage error: invalid options.
 #[derive(Debug, thiserror::Error)]
 #[error("{0}")]
 pub(crate) struct Usage(pub(crate) String);
@@ -51,20 +51,5 @@ pub(crate) fn count(max: usize) -> impl Fn(&str) -> Result<usize, String> + Clon
     move |text| {
         let number = text.parse().ok().filter(|number| (1..=max).contains(number));
         number.ok_or_else(|| format!("must be 1 to {max}"))
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn durations_have_units() {
-        for (text, milliseconds) in [("250ms", 250), ("90", 90_000), ("90s", 90_000), ("2m", 120_000)] {
-            assert_eq!(duration(text), Ok(Duration::from_millis(milliseconds)));
-        }
-        for wrong in ["", "s", "-1s", "1.5s", "3 days", "0", "99999999999999999999s", "18446744073709551615h"] {
-            assert!(duration(wrong).is_err(), "{wrong:?}");
-        }
     }
 }

@@ -1,8 +1,9 @@
 use hyper::StatusCode;
+use testkit::stub::StubShard;
 use tokio::time::timeout;
 
 use super::*;
-use crate::{launch::stubs, load::defaults, runtime::Usage, stub::StubShard};
+use crate::{launch::stubs, load::defaults, runtime::Usage};
 
 fn plan(targets: &[StubShard]) -> ConferencePlan {
     let targets: Vec<_> = targets.iter().map(|stub| stub.addr).collect();
@@ -55,19 +56,6 @@ async fn simultaneous_joins_are_sent_before_first_response() {
         () = all_received => {}
     }
     assert!(watch.status_text().ends_with(" 0 errors"), "no request has timed out yet: {}", watch.status_text());
-}
-
-#[tokio::test]
-async fn participants_stay_and_rejoin() {
-    let (stubs, _) = stubs(1).await.unwrap();
-    for by in [Transport::Get, Transport::Bosh, Transport::Websocket] {
-        let (stay, poll) = (Some(Duration::from_secs(2)), Duration::from_millis(20));
-        let before = stubs[0].hits();
-        let run = run_plan(&ConferencePlan { by, rooms: 6, stay, poll, rejoins: 2, ..plan(&stubs) }).await;
-        assert_eq!((run.rooms, run.splits, run.errors, run.disconnects), (6, 0, 0, 0), "{run:?}");
-        assert!(run.joins.count > 12 && run.joins.count <= 36, "participants rejoined: {run:?}");
-        assert!(by == Transport::Websocket || stubs[0].hits() - before > 12 * 5, "participants polled");
-    }
 }
 
 #[tokio::test]

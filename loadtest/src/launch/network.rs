@@ -3,14 +3,13 @@
 
 use std::{
     io,
-    net::{IpAddr, Ipv4Addr, SocketAddr},
+    net::{Ipv4Addr, SocketAddr},
     panic::resume_unwind,
+    sync::Arc,
     thread,
-    time::Duration,
 };
 
-use super::ports::pick;
-use crate::netns::{self, Netns, hub};
+use testkit::{Port, netns::Netns};
 
 /// The addresses and network namespace of one replica or shard.
 #[derive(Clone, Debug)]
@@ -24,12 +23,20 @@ pub(crate) struct Host {
     /// Address for connections from other replicas.
     pub(crate) peer: SocketAddr,
     net: Option<Netns>,
+    _ports: Arc<[Port]>,
 }
 
 impl Host {
-    /// Creates a host on loopback. `serve` is the preferred HTTP port, or 0 for any free port.
-    pub(crate) fn loopback(serve: u16) -> io::Result<Self> {
-        Ok(Self { serve: pick(serve)?, secure: pick(0)?, admin: pick(0)?, peer: pick(0)?, net: None })
+    /// Creates a host with free ports on loopback.
+    pub(crate) fn loopback() -> Self {
+        Self::with_ports(Port::reserve(), Port::reserve())
+    }
+
+    /// Like [`Self::loopback`], with the given HTTP and admin ports.
+    pub(crate) fn with_ports(serve: Port, admin: Port) -> Self {
+        let ports = [serve, Port::reserve(), admin, Port::reserve()];
+        let [serve, secure, admin, peer] = ports.each_ref().map(Port::address);
+        Self { serve, secure, admin, peer, net: None, _ports: ports.into() }
     }
 
     /// Calls `f` on a thread in the host's network namespace. Sockets and processes that `f` creates stay in that
@@ -44,63 +51,33 @@ impl Host {
 }
 
 /// Creates `count` hosts on loopback.
-pub(crate) fn loopback_hosts(count: usize) -> io::Result<Vec<Host>> {
-    (0..count).map(|_| Host::loopback(0)).collect()
+pub(crate) fn loopback_hosts(count: usize) -> Vec<Host> {
+    (0..count).map(|_| Host::loopback()).collect()
 }
 
 #[derive(Debug)]
 pub(crate) struct Network {
     /// The namespace that connects all others, or `None` on loopback.
     hub: Option<Netns>,
-    /// A warning for the user that explains why loopback is used.
-    pub(crate) notice: Option<String>,
-    /// Whether this system can delay packets.
-    pub(crate) can_delay: bool,
 }
 
 impl Network {
     /// Moves the calling thread, and threads that it starts later, into a new hub namespace. Falls back to loopback if
-    /// that is not permitted or not `wanted`.
+    /// that is not permitted.
     ///
     /// The namespaces are anonymous, so nothing is left behind however the process exits.
-    pub(crate) fn open(wanted: bool) -> Self {
-        let reason =
-            match if wanted { Netns::move_here() } else { Err(io::Error::other("disabled by --no-namespaces")) } {
-                Ok(hub) => return Self { can_delay: hub.delay_works(hub::DEVICE), hub: Some(hub), notice: None },
-                Err(reason) => reason,
-            };
-        let notice = format!(
-            "NO NETWORK NAMESPACES ({reason}): partitions are simulated by pausing a replica (SIGSTOP), which cuts it \
-             off from all nodes. Run as root, with iproute2 installed, for real partitions."
-        );
-        Self { hub: None, notice: Some(notice), can_delay: false }
+    pub(crate) fn open() -> Self {
+        Self { hub: Netns::move_here().ok() }
     }
 
-    /// Returns whether [`Network::cut`] is supported.
-    pub(crate) fn can_cut(&self) -> bool {
+    pub(crate) fn has_namespaces(&self) -> bool {
         self.hub.is_some()
     }
 
     /// Creates a host. `name` and `ip` are ignored on loopback.
     pub(crate) fn host(&self, name: &str, ip: Ipv4Addr) -> io::Result<Host> {
-        let Some(hub) = &self.hub else { return Host::loopback(0) };
+        let Some(hub) = &self.hub else { return Ok(Host::loopback()) };
         let [serve, secure, admin, peer] = [80, 443, 9090, 1024].map(|port| SocketAddr::from((ip, port)));
-        Ok(Host { serve, secure, admin, peer, net: Some(hub.attach(name, ip)?) })
-    }
-
-    /// Starts or stops silently dropping packets from `from` to `to`. `None` stands for the clients.
-    pub(crate) fn cut(&self, from: Option<&Host>, to: Option<&Host>, cut: bool) -> io::Result<()> {
-        let Some(hub) = &self.hub else { return Err(io::ErrorKind::Unsupported.into()) };
-        let to = to.map_or(IpAddr::V4(hub::ADDRESS), |host| host.serve.ip());
-        match from {
-            Some(host) => host.net.as_ref().unwrap_or(hub).silence(netns::DEVICE, to, cut),
-            None => hub.silence(hub::DEVICE, to, cut),
-        }
-    }
-
-    /// Delays all outgoing packets of a host. Zero removes the delay.
-    pub(crate) fn delay(&self, host: &Host, by: Duration) -> io::Result<()> {
-        let net = host.net.as_ref().ok_or(io::ErrorKind::Unsupported)?;
-        net.delay(netns::DEVICE, by)
+        Ok(Host { serve, secure, admin, peer, net: Some(hub.attach(name, ip)?), _ports: Arc::default() })
     }
 }

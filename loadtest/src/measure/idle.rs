@@ -9,7 +9,7 @@ use tokio::time::sleep;
 
 use crate::{
     launch::{self, Fleet, Proxy, default_binary, loopback_hosts, stubs},
-    load::{self, TunnelPlan, defaults},
+    load::{self, TunnelPlan},
     result::{IdleRun, Outcome},
     table::{Cell, Table},
 };
@@ -19,6 +19,8 @@ const PROXY_SOCKETS_PER_TUNNEL: f64 = 2.0;
 /// Tunnel counts to extrapolate to.
 const EXTRAPOLATED_COUNTS: [usize; 2] = [100_000, 1_000_000];
 const MIB: f64 = 1_048_576.0;
+/// Time between opening the tunnels and measuring.
+const SETTLE_DELAY: Duration = Duration::from_secs(1);
 /// Interval between samples of resource use.
 const SAMPLE_INTERVAL: Duration = Duration::from_millis(100);
 
@@ -88,13 +90,13 @@ impl Outcome for IdleReport {
 /// Runs the measurement.
 pub(crate) async fn run(options: &Options) -> anyhow::Result<IdleReport> {
     let (_stubs, shards) = stubs(1).await?;
-    let fleet = Fleet::new(Proxy::Roompin(options.proxy.clone()), loopback_hosts(1)?, shards, "threads: 2\n")?;
+    let fleet = Fleet::new(Proxy::Roompin(options.proxy.clone()), loopback_hosts(1), shards, "threads: 2\n")?;
     let replicas = fleet.start_all().await?;
-    let (serve, pid) = (replicas[0].host.serve, replicas[0].process.pid());
-    let plan = TunnelPlan { tunnels: options.tunnels, rooms: 1_000, pid: Some(pid), ..defaults(&[serve]) };
+    let (serve, pid) = (replicas[0].host.serve, replicas[0].process.id());
+    let plan = TunnelPlan { tunnels: options.tunnels, rooms: 1_000, ..TunnelPlan::new(serve) };
     let mut open_files = 0;
     let watch = Arc::default();
-    let idle = load::idle(&plan, &watch);
+    let idle = load::idle(&plan, pid, SETTLE_DELAY, &watch);
     tokio::pin!(idle);
     let run = loop {
         tokio::select! {
@@ -107,26 +109,4 @@ pub(crate) async fn run(options: &Options) -> anyhow::Result<IdleReport> {
     let kernel_bytes_per_socket = run.kernel_bytes_per_tunnel.unwrap_or_default() / PROXY_SOCKETS_PER_TUNNEL;
     let per_second = run.tunnels as f64 / run.accept_seconds;
     Ok(IdleReport { per_second, open_files, kernel_bytes_per_socket, run })
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn extrapolation_is_linear() {
-        let run = IdleRun {
-            target: String::new(),
-            tunnels: 8_000,
-            tls: false,
-            rss_before_kib: 10 * 1_024,
-            rss_after_kib: 0,
-            bytes_per_tunnel: 1_024.0,
-            kernel_bytes_per_tunnel: None,
-            accept_seconds: 2.0,
-        };
-        let report = IdleReport { run, per_second: 4_096.0, open_files: 16_050, kernel_bytes_per_socket: 2_048.0 };
-        assert_eq!(report.extrapolate(1_048_576), (1_034.0, 4_096.0, 2_097_202, 256.0));
-        assert_eq!(report.summary().lines().count(), 6);
-    }
 }

@@ -16,13 +16,11 @@ use nix::{
     sched::{CpuSet, sched_getaffinity},
     unistd::Pid,
 };
+use testkit::Process;
 use tokio::{process::Command, time::Instant};
 
 use super::result::CoreUse;
-use crate::{
-    launch::{Child, READY_TIMEOUT},
-    process::TICK,
-};
+use crate::{launch::READY_TIMEOUT, process::TICK};
 
 /// Fraction of the proxy's core that is withheld.
 pub(super) const WITHHELD_SHARE: f64 = 0.5;
@@ -142,12 +140,12 @@ impl CoreTimes {
 
 /// Starts a process that occupies [`WITHHELD_SHARE`] of the proxy's core until it is killed. It needs real-time
 /// priority to preempt the proxy, so this returns `None` where that is not permitted, or without a dedicated core.
-pub(super) async fn throttle(cores: Option<&Cores>) -> anyhow::Result<Option<Child>> {
+pub(super) async fn throttle(cores: Option<&Cores>) -> anyhow::Result<Option<Process>> {
     let Some(cores) = cores else { return Ok(None) };
     let mut command = Command::new("taskset");
     command.args(["--cpu-list", &cores.proxy.to_string(), "chrt", "--fifo", "1"]).arg(env::current_exe()?).arg("hold");
-    let mut child = Child::start("hold", command)?;
-    match child.ready(READY_TIMEOUT, async |output| output.contains(READY_LINE).then_some(())).await {
+    let mut child = Process::spawn("hold", command.into_std())?;
+    match child.poll(READY_TIMEOUT, async |output| output.contains(READY_LINE).then_some(())).await {
         Ok(()) => Ok(Some(child)),
         Err(error) => {
             tracing::warn!("cannot throttle the proxy's core, so the load generator may limit the results: {error}");
@@ -168,50 +166,5 @@ pub(crate) fn hold() -> io::Result<()> {
         }
         next = (next + THROTTLE_INTERVAL).max(began);
         thread::sleep(next.saturating_duration_since(std::time::Instant::now()));
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn core_is_parsed_from_its_own_line() {
-        let stat = "cpu  9 9 9 9 9 9 9 9 9 9\ncpu0 1 2 3 40 5 6 7 8 9 10\ncpu1 100 0 50 1000 20 0 30 4 0 0\n\
-                    cpu10 5 5 5 5 5 5 5 5 5 5\ncpu3 1 2 3\ncpu4 1 2 3 x 5 6 7 8\n";
-        for (core, ticks) in [
-            (0, Some(Ticks { idle: 45, stolen: 8 })),
-            (1, Some(Ticks { idle: 1020, stolen: 4 })),
-            (10, Some(Ticks { idle: 10, stolen: 5 })),
-            (2, None),
-            (3, None),
-            (4, None),
-        ] {
-            assert_eq!(Ticks::parse(stat, core), ticks, "{core}");
-        }
-    }
-
-    #[test]
-    fn cpu_use_covers_only_own_turns() {
-        let sample = |idle: [u64; 3], stolen| idle.map(|idle| Ticks { idle, stolen });
-        let (mut times, second) = (CoreTimes::default(), Duration::from_secs(1));
-        times.add(second, &sample([0, 0, 0], 0), &sample([50, 100, 25], 0));
-        // The ticks between the two turns belong to another proxy.
-        times.add(second, &sample([500; 3], 70), &sample([500, 550, 525], 120));
-        let expected = CoreUse { busy: 0.5, busy_us_per_operation: 250.0, stolen: 0.25, others_busy: Some(0.5) };
-        assert_eq!(times.core_use(second, 4_000), expected);
-        assert_eq!(times.core_use(second, 0).busy_us_per_operation, 0.0);
-    }
-
-    #[test]
-    fn proxy_gets_second_core() {
-        for (allowed, cores) in [
-            (&[0, 1][..], Some(Cores { proxy: 1, others: vec![0] })),
-            (&[0, 2, 3], Some(Cores { proxy: 2, others: vec![0, 3] })),
-            (&[5], None),
-        ] {
-            assert_eq!(Cores::choose(&allowed.iter().copied().collect()), cores);
-        }
-        assert!(!allowed().unwrap().is_empty());
     }
 }

@@ -48,7 +48,7 @@ impl Bench {
         };
 
         let (_fleet, replicas) = self.start(subject, 1, setup).await?;
-        let (host, pid, seed) = (&replicas[0].host, replicas[0].process.pid(), self.settings.seed);
+        let (host, pid, seed) = (&replicas[0].host, replicas[0].process.id(), self.settings.seed);
         let certificate = self.certificate(false);
         let idle = IdlePlan { connections: count, pid, settle: SETTLE_TIME };
         let run = match kind {
@@ -62,12 +62,10 @@ impl Bench {
                     tunnels: count,
                     certificate: tls.then_some(certificate),
                     rooms: 1_000,
-                    pid: Some(pid),
-                    settle: SETTLE_TIME,
                     seed,
-                    ..defaults(&[if tls { host.secure } else { host.serve }])
+                    ..TunnelPlan::new(if tls { host.secure } else { host.serve })
                 };
-                load::idle(&plan, &Arc::default()).await?
+                load::idle(&plan, pid, SETTLE_TIME, &Arc::default()).await?
             }
             Idle::Http2 | Idle::Http2Page => {
                 let (streams, answer) =

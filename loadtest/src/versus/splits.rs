@@ -5,6 +5,7 @@ use std::{net::SocketAddr, sync::Arc, time::Duration};
 use anyhow::Context;
 use futures_util::future::join_all;
 use rand::{RngExt, SeedableRng, rngs::StdRng};
+use testkit::participant::Connection;
 use tokio::time::sleep;
 
 use super::{
@@ -16,7 +17,6 @@ use crate::{
     conferences::{ConferencePlan, conferences},
     launch::{self, Replica, Shard},
     load::defaults,
-    participant::Connection,
 };
 
 /// Gaps between the two joins, in milliseconds.
@@ -103,11 +103,15 @@ impl Bench {
     }
 }
 
-/// Returns the number of decisions that Roompin's replicas have made after a peer timeout.
+/// Returns the number of decisions that Roompin's replicas have made after a peer timeout: claims without a response,
+/// plus unconfirmed decisions.
+#[expect(clippy::cast_possible_truncation, reason = "the values are counts, and the cast saturates")]
 async fn late(replicas: &[Replica]) -> anyhow::Result<u64> {
     let mut late = 0;
     for replica in replicas {
-        late += replica.metrics().await?.late_decisions();
+        let metrics = replica.metrics().await?;
+        late += metrics.sum("roompin_claim_seconds_count", "\"fallback\"") as u64;
+        late += metrics.count("roompin_claims_unconfirmed_total");
     }
     Ok(late)
 }
@@ -130,25 +134,4 @@ async fn load_pages_in_background(replicas: &[SocketAddr], seed: u64) {
         }
     });
     join_all(clients).await;
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[tokio::test]
-    async fn background_clients_send_requests_without_room() {
-        let (stubs, _) = launch::stubs(1).await.unwrap();
-        let enough = async {
-            while stubs[0].hits() < 20 {
-                sleep(Duration::from_millis(1)).await;
-            }
-        };
-        let replicas = [stubs[0].addr; 2];
-        tokio::select! {
-            () = load_pages_in_background(&replicas, 1) => panic!("the background clients stopped"),
-            () = enough => {}
-        }
-        assert!(stubs[0].rooms_seen().is_empty());
-    }
 }

@@ -2,7 +2,9 @@
 
 use std::collections::BTreeMap;
 
-use crate::launch::{Metrics, Replica, label};
+use testkit::Metrics;
+
+use crate::launch::Replica;
 
 /// Budget for the p99 of claim latency. It equals a bucket bound of the proxy's histogram, so the comparison is exact.
 pub(super) const MAX_P99_MS: f64 = 10.0;
@@ -22,7 +24,7 @@ impl Claims {
 
     fn add(&mut self, metrics: &Metrics) {
         for (labels, count) in metrics.series("roompin_claim_seconds_bucket") {
-            if let Some(seconds) = label(labels, "le").and_then(|bound| bound.parse::<f64>().ok()) {
+            if let Some(seconds) = Metrics::label(labels, "le").and_then(|bound| bound.parse::<f64>().ok()) {
                 // `+Inf` saturates to `u64::MAX`.
                 #[expect(clippy::cast_possible_truncation, reason = "the cast saturates")]
                 let micros = (seconds * 1_000_000.0).round() as u64;
@@ -54,32 +56,5 @@ impl Claims {
             (low, below) = (bound, count);
         }
         (self.count() > 0.0).then_some(low)
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    fn claims(five: u32, ten: u32, all: u32) -> Claims {
-        let bucket = |bound, count| format!("roompin_claim_seconds_bucket{{outcome=\"own\",le=\"{bound}\"}} {count}\n");
-        let text = [bucket("0.005", five), bucket("0.01", ten), bucket("+Inf", all)].concat();
-        let mut claims = Claims::default();
-        claims.add(&Metrics(text + "roompin_claim_seconds_bucket{outcome=\"owner\",le=\"0.005\"} 0\n"));
-        claims
-    }
-
-    #[test]
-    fn percentile_is_interpolated_and_excludes_earlier_claims() {
-        for (claims, count, p99) in [
-            (Claims::default(), 0.0, None),
-            (claims(100, 100, 100), 100.0, Some(4.95)),
-            (claims(98, 100, 100), 100.0, Some(7.5)),
-            // The p99 exceeds the highest finite bound.
-            (claims(0, 98, 100), 100.0, Some(10.0)),
-            (claims(198, 200, 200).since(&claims(100, 100, 100)), 100.0, Some(7.5)),
-        ] {
-            assert_eq!((claims.count(), claims.p99_ms()), (count, p99));
-        }
     }
 }

@@ -2,11 +2,10 @@
 
 use std::{net::SocketAddr, path::Path};
 
-use loadtest::{
+use testkit::{
     haproxy::send_command,
     stub::{SHARD_HEADER, StubShard},
 };
-
 use tokio::{
     io::{AsyncReadExt, AsyncWriteExt},
     net::TcpStream,
