@@ -24,7 +24,7 @@ http_paths = { bosh = "/http-bind", websocket = "/xmpp-websocket" }
 http_cors_override = { bosh = { enabled = true }, websocket = { enabled = true } }
 consider_bosh_secure = true
 consider_websocket_secure = true
-bosh_max_inactivity = 30
+bosh_max_inactivity = 60
 smacks_hibernation_time = 60
 roompin_accounts = "@ROOT@/accounts"
 muc_mapper_domain_base = "meet.test"
