@@ -10,6 +10,7 @@ mod haproxy;
 mod housekeeping;
 mod main_loop;
 mod memory;
+mod metrics;
 mod notify;
 mod old_process;
 mod reload;
@@ -116,7 +117,8 @@ async fn serve(mut start: Start, log: LogHandle) -> anyhow::Result<()> {
     }
 
     parts.take_over(&config, &base).await?;
-    let Serving { connections, ports, generation, close, shutting_down, close_idle } = parts.accept(&config).await?;
+    let Serving { connections, ports, generation, close, shutting_down, close_idle } =
+        parts.accept(&config, &base).await?;
     restrictions::record(&config).await;
     let Components {
         readiness,
@@ -143,6 +145,7 @@ async fn serve(mut start: Start, log: LogHandle) -> anyhow::Result<()> {
         path,
         config,
         log,
+        metrics: Arc::clone(&base.lifecycle_metrics),
         shared: shared.clone(),
         admin: state,
         updates,
@@ -162,7 +165,7 @@ async fn serve(mut start: Start, log: LogHandle) -> anyhow::Result<()> {
         snapshots,
         generation,
     };
-    let mut main_loop = MainLoop::new(hand_over, socket);
+    let mut main_loop = MainLoop::new(hand_over, socket, Arc::clone(&base.lifecycle_metrics));
     let stop_reason = main_loop.run(&mut signals, &mut reloader, reloads).await;
 
     if let Some(acme) = &reloader.acme {

@@ -29,8 +29,16 @@ const PROGRAMS: [(&str, Layers); 2] = [
     ("controller", &[&["kubernetes", "machines"], &["rest"], &["objects"], &["import", "plan"], &["api"]]),
 ];
 
-const ROUTING: Layers =
-    &[&["fixtures"], &["routing"], &["replicas"], &["shards"], &["moves", "snapshot"], &["tunnel_registry"]];
+const ROUTING: Layers = &[
+    &["fixtures"],
+    &["routing"],
+    &["replicas"],
+    &["shards"],
+    &["moves", "snapshot"],
+    &["tunnel_registry"],
+    &["metrics"],
+    &["joining", "prediction"],
+];
 
 const HTTP: Layers = &[
     &["list_reload", "serve"],
@@ -44,7 +52,7 @@ const HTTP: Layers = &[
     &["bosh", "room_api", "http1"],
     &["info", "tls"],
     &["forwarded", "limits"],
-    &["fields", "workers"],
+    &["fields", "metrics", "workers"],
 ];
 
 const MEETINGS: Layers =

@@ -5,13 +5,10 @@ mod observed;
 
 use std::{collections::BTreeMap, time::Duration};
 
-use common::metrics::{counters, float_gauge, float_gauges, gauge, gauges, histograms};
+use common::metrics::{HistogramVec, IntCounter, IntCounterVec, IntGauge, IntGaugeVec, Registry, as_gauge, encode};
 use controller_api::{GroupKind, Phase};
-use controller_rest::metrics::{GroupSample, RestMetrics, ScalingCounters, ScalingCounts, warning_counters};
+use controller_rest::metrics::{GroupSample, RestMetrics, ScalingCounters, ScalingCounts, Warnings};
 use parking_lot::Mutex;
-use prometheus::{
-    Encoder, Gauge, HistogramVec, IntCounter, IntCounterVec, IntGauge, IntGaugeVec, Registry, TextEncoder,
-};
 
 pub use self::load::LoadSample;
 pub(crate) use self::observed::Observation;
@@ -60,27 +57,43 @@ const RECORDING_OUTCOMES: [(&str, &str); 7] = [
     ("RecordingUnconfirmed", "unconfirmed"),
 ];
 
-/// The controller's metrics.
-pub struct Metrics {
-    registry: Registry,
-    reconciles: IntCounterVec,
-    seconds: HistogramVec,
-    failures: IntCounterVec,
-    webhooks: IntCounterVec,
-    leader: IntGauge,
-    shards: IntGaugeVec,
-    draining: IntGauge,
-    oldest_drain: Gauge,
-    next_deadline: Gauge,
-    warnings: IntCounterVec,
-    recordings: IntCounterVec,
-    shard_samples: Mutex<BTreeMap<(String, String), ShardSample>>,
-    /// Metrics of the REST API and of groups.
-    pub rest: RestMetrics,
-    moves: ScalingCounters,
-    load: LoadMetrics,
-    pub(crate) observed: ObservedMetrics,
-    groups: Mutex<Option<GroupSource>>,
+common::metrics! {
+    /// The controller's metrics.
+    pub struct Metrics {
+        /// Always 1. The version label contains the controller's version.
+        build: IntGaugeVec = "roompin_controller_build_info" ["version"],
+        /// Reconciliations, by kind (Jitsi, JitsiShard or Fleet) and result. Fleet means a shard's scaling groups.
+        reconciles: IntCounterVec = "roompin_controller_reconciles_total" ["kind" = KINDS, "result" = ["ok", "error"]],
+        /// Duration of reconciliations, by kind.
+        seconds: HistogramVec = "roompin_controller_reconcile_seconds" ["kind"] buckets RECONCILE_BUCKETS,
+        /// Errors that caused a reconciliation or a watch to fail, by kind and reason.
+        failures: IntCounterVec = "roompin_controller_errors_total" ["kind", "reason"],
+        /// Webhook requests from recorders, by action taken or reason for rejection.
+        webhooks: IntCounterVec = "roompin_controller_webhooks_total" ["result"],
+        /// 1 if this replica is the leader.
+        leader: IntGauge = "roompin_controller_leader",
+        /// Shards by phase, as last observed by the leader.
+        shards: IntGaugeVec = "roompin_controller_shards" ["phase"],
+        /// Shards that are draining.
+        draining: IntGauge = "roompin_controller_drains",
+        /// Start time of the oldest shard drain in progress, as a Unix timestamp, or 0 if no shard is draining.
+        oldest_drain: IntGauge = "roompin_controller_oldest_drain_start_timestamp_seconds",
+        /// Earliest deadline of any shard drain in progress, as a Unix timestamp, or 0 if no shard is draining.
+        next_deadline: IntGauge = "roompin_controller_next_drain_deadline_timestamp_seconds",
+        /// Recordings, by outcome. A waiting recording is counted again when it is stored or lost.
+        recordings: IntCounterVec =
+            "roompin_controller_recordings_total" ["outcome" = RECORDING_OUTCOMES.map(|(_, outcome)| outcome)],
+    } with {
+        registry: Registry = Registry::clone,
+        /// Metrics of the REST API and of groups.
+        pub rest: RestMetrics = RestMetrics::register,
+        pub(crate) observed: ObservedMetrics = ObservedMetrics::register,
+        warnings: Warnings = Warnings::register,
+        moves: ScalingCounters = ScalingCounters::register,
+        load: LoadMetrics = LoadMetrics::register,
+        shard_samples: Mutex<BTreeMap<(String, String), ShardSample>>,
+        groups: Mutex<Option<GroupSource>>,
+    }
 }
 
 /// Callback that returns the current groups and load when metrics are scraped.
@@ -104,90 +117,15 @@ impl Metrics {
     #[must_use]
     pub fn with(autoscaler_names: bool) -> Self {
         let registry = Registry::new();
-        let build = float_gauges(
-            &registry,
-            "roompin_controller_build_info",
-            "Always 1. The version label contains the controller's version.",
-            &["version"],
-        );
-        build.with_label_values(&[env!("CARGO_PKG_VERSION")]).set(1.0);
+        let mut metrics = Self::register(&registry);
+        metrics.build.with_label_values(&[env!("CARGO_PKG_VERSION")]).set(1);
+        metrics.warnings.export(&WARNINGS);
 
-        let reconciles = counters(
-            &registry,
-            "roompin_controller_reconciles_total",
-            "Reconciliations, by kind (Jitsi, JitsiShard or Fleet) and result. Fleet means a shard's scaling groups.",
-            &["kind", "result"],
-        );
-        let warnings = warning_counters(&registry);
-
-        for kind in KINDS {
-            for result in ["ok", "error"] {
-                reconciles.with_label_values(&[kind, result]);
-            }
+        if autoscaler_names {
+            metrics.rest.add_autoscaler_names(&registry);
+            metrics.moves.add_autoscaler_names(&registry);
         }
-        for reason in WARNINGS {
-            warnings.with_label_values(&[reason]);
-        }
-
-        let recordings = counters(
-            &registry,
-            "roompin_controller_recordings_total",
-            "Recordings, by outcome. A waiting recording is counted again when it is stored or lost.",
-            &["outcome"],
-        );
-        for (_, outcome) in RECORDING_OUTCOMES {
-            recordings.with_label_values(&[outcome]);
-        }
-
-        Self {
-            recordings,
-            reconciles,
-            warnings,
-            seconds: histograms(
-                &registry,
-                "roompin_controller_reconcile_seconds",
-                "Duration of reconciliations, by kind.",
-                &["kind"],
-                &RECONCILE_BUCKETS,
-            ),
-            failures: counters(
-                &registry,
-                "roompin_controller_errors_total",
-                "Errors that caused a reconciliation or a watch to fail, by kind and reason.",
-                &["kind", "reason"],
-            ),
-            webhooks: counters(
-                &registry,
-                "roompin_controller_webhooks_total",
-                "Webhook requests from recorders, by action taken or reason for rejection.",
-                &["result"],
-            ),
-            leader: gauge(&registry, "roompin_controller_leader", "1 if this replica is the leader."),
-            shards: gauges(
-                &registry,
-                "roompin_controller_shards",
-                "Shards by phase, as last observed by the leader.",
-                &["phase"],
-            ),
-            draining: gauge(&registry, "roompin_controller_drains", "Shards that are draining."),
-            oldest_drain: float_gauge(
-                &registry,
-                "roompin_controller_oldest_drain_start_timestamp_seconds",
-                "Start time of the oldest shard drain in progress, as a Unix timestamp, or 0 if no shard is draining.",
-            ),
-            next_deadline: float_gauge(
-                &registry,
-                "roompin_controller_next_drain_deadline_timestamp_seconds",
-                "Earliest deadline of any shard drain in progress, as a Unix timestamp, or 0 if no shard is draining.",
-            ),
-            shard_samples: Mutex::default(),
-            rest: RestMetrics::new(&registry, autoscaler_names),
-            moves: ScalingCounters::new(&registry, autoscaler_names),
-            load: LoadMetrics::new(&registry),
-            observed: ObservedMetrics::new(&registry),
-            groups: Mutex::default(),
-            registry,
-        }
+        metrics
     }
 
     /// Records a completed reconcile. `failure` is the error's metric label, if it failed.
@@ -215,7 +153,7 @@ impl Metrics {
 
     /// Counts a warning event.
     pub fn warned(&self, reason: &str) {
-        self.warnings.with_label_values(&[reason]).inc();
+        self.warnings.inc(reason);
     }
 
     /// Counts a webhook request from a recorder, by result.
@@ -260,15 +198,13 @@ impl Metrics {
             let all = self.shard_samples.lock();
             for phase in PHASES {
                 let number = all.values().filter(|sample| sample.phase == phase).count();
-                self.shards.with_label_values(&[phase.as_str()]).set(i64::try_from(number).unwrap_or(i64::MAX));
+                self.shards.with_label_values(&[phase.as_str()]).set(as_gauge(number));
             }
 
             let since: Vec<_> = all.values().filter_map(|sample| sample.draining_since).collect();
-            self.draining.set(i64::try_from(since.len()).unwrap_or(i64::MAX));
-            #[allow(clippy::cast_precision_loss, reason = "Unix seconds fit in an f64")]
-            let show = |gauge: &Gauge, first: Option<i64>| gauge.set(first.map_or(0.0, |first| first as f64));
-            show(&self.oldest_drain, since.into_iter().min());
-            show(&self.next_deadline, all.values().filter_map(|sample| sample.drain_deadline).min());
+            self.draining.set(as_gauge(since.len()));
+            self.oldest_drain.set(since.into_iter().min().unwrap_or(0));
+            self.next_deadline.set(all.values().filter_map(|sample| sample.drain_deadline).min().unwrap_or(0));
         }
 
         let (groups, load) = match &*self.groups.lock() {
@@ -280,12 +216,7 @@ impl Metrics {
         self.rest.update(&groups);
         self.moves.update(&groups);
 
-        let mut text = Vec::new();
-        // The encoder fails only for a metric family without samples. Remove those, so that its result can be ignored.
-        let families: Vec<_> =
-            self.registry.gather().into_iter().filter(|family| !family.get_metric().is_empty()).collect();
-        let _ = TextEncoder::new().encode(&families, &mut text);
-        String::from_utf8_lossy(&text).into_owned()
+        encode(&self.registry.gather())
     }
 }
 

@@ -4,9 +4,10 @@ mod scaling;
 
 use std::time::Duration;
 
-use common::metrics::{counter, counters, float_gauge, float_gauges, gauge, gauges, histograms};
+use common::metrics::{
+    GaugeVec, HistogramVec, IntCounter, IntCounterVec, IntGauge, IntGaugeVec, Label, Registry, as_gauge,
+};
 use controller_api::{GroupKind, GroupStatus};
-use prometheus::{Gauge, GaugeVec, HistogramVec, IntCounter, IntCounterVec, IntGauge, IntGaugeVec, Registry};
 
 pub use self::scaling::{ScalingCounters, ScalingCounts};
 
@@ -34,140 +35,105 @@ pub struct GroupSample {
     pub periods: Vec<String>,
 }
 
-/// Outcome of a request from a sidecar.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum SidecarOutcome {
-    /// The report was stored.
-    Written,
-    /// The report was unchanged, so nothing was written.
-    Same,
-    /// The request refers to an instance that this controller does not manage.
-    Unknown,
-    /// The client is not authorised to report for that pod.
-    Refused,
-    /// The report could not be stored.
-    Failed,
-}
-
-impl SidecarOutcome {
-    fn as_str(self) -> &'static str {
-        match self {
-            Self::Written => "written",
-            Self::Same => "same",
-            Self::Unknown => "unknown",
-            Self::Refused => "refused",
-            Self::Failed => "failed",
-        }
+common::label! {
+    /// Outcome of a request from a sidecar.
+    pub enum SidecarOutcome {
+        /// The report was stored.
+        Written = "written",
+        /// The report was unchanged, so nothing was written.
+        Same = "same",
+        /// The request refers to an instance that this controller does not manage.
+        Unknown = "unknown",
+        /// The client is not authorised to report for that pod.
+        Refused = "refused",
+        /// The report could not be stored.
+        Failed = "failed",
     }
 }
 
-/// A metric family and the function that returns its value for a group.
-type Column = (GaugeVec, fn(&GroupSample) -> Option<f64>);
+common::metrics! {
+    /// Metrics of the REST API and of groups.
+    #[derive(Clone)]
+    pub struct RestMetrics {
+        /// Requests to the REST API, by route and status code.
+        requests: IntCounterVec = "roompin_controller_rest_requests_total" ["route", "code"],
+        /// Duration of requests to the REST API, by route.
+        seconds: HistogramVec = "roompin_controller_rest_request_seconds" ["route"] buckets BUCKETS,
+        /// REST API requests in flight.
+        in_flight: IntGauge = "roompin_controller_rest_requests_in_flight",
+        /// Requests from sidecars, by route and result.
+        sidecar: IntCounterVec = "roompin_controller_sidecar_calls_total" ["route", "result"],
+        /// Reconfigurations that sidecars completed, by result. The result is failed if the script is missing or exits
+        /// with an error.
+        reconfigurations: IntCounterVec = "roompin_controller_reconfigurations_total" ["result"],
+        /// Tokens that the REST API rejected, by reason.
+        tokens: IntCounterVec = "roompin_controller_rest_tokens_refused_total" ["reason"],
+        /// Requests to fetch a public key from the key server, by result.
+        keys: IntCounterVec = "roompin_controller_rest_key_fetches_total" ["result"],
 
-/// Metric families of the REST API and of groups.
-#[derive(Clone)]
-pub struct RestMetrics {
-    requests: IntCounterVec,
-    seconds: HistogramVec,
-    in_flight: IntGauge,
-    sidecar: IntCounterVec,
-    reconfigurations: IntCounterVec,
-    tokens: IntCounterVec,
-    keys: IntCounterVec,
-    groups: [Column; 10],
-    autoscaler: Option<Autoscaler>,
+        /// Desired number of instances.
+        desired: GaugeVec = "roompin_controller_group_desired" ["namespace", "shard", "kind"],
+        /// Instances that are starting or ready.
+        instances: GaugeVec = "roompin_controller_group_instances" ["namespace", "shard", "kind"],
+        /// Instances that are ready.
+        ready: GaugeVec = "roompin_controller_group_ready" ["namespace", "shard", "kind"],
+        /// Instances that are starting.
+        starting: GaugeVec = "roompin_controller_group_starting" ["namespace", "shard", "kind"],
+        /// Instances that are draining.
+        draining: GaugeVec = "roompin_controller_group_draining" ["namespace", "shard", "kind"],
+        /// Minimum number of instances.
+        min: GaugeVec = "roompin_controller_group_min" ["namespace", "shard", "kind"],
+        /// Maximum number of instances.
+        max: GaugeVec = "roompin_controller_group_max" ["namespace", "shard", "kind"],
+        /// Idle recorders.
+        idle: GaugeVec = "roompin_controller_group_idle" ["namespace", "shard", "kind"],
+        /// Busy recorders.
+        busy: GaugeVec = "roompin_controller_group_busy" ["namespace", "shard", "kind"],
+        /// Mean stress level. Absent if no instance reports one.
+        stress: GaugeVec = "roompin_controller_group_stress" ["namespace", "shard", "kind"],
+    } with {
+        autoscaler: Option<Autoscaler>,
+    }
 }
 
-/// Metrics under jitsi-autoscaler's names, for existing dashboards.
-#[derive(Clone)]
-struct Autoscaler {
-    managed: Gauge,
-    groups: [Column; 6],
-    period: GaugeVec,
-    stats: IntCounter,
-    stats_errors: IntCounter,
-    requests: IntCounterVec,
-    seconds: HistogramVec,
-    in_flight: IntGaugeVec,
+common::metrics! {
+    /// Metrics under jitsi-autoscaler's names, for existing dashboards.
+    #[derive(Clone)]
+    struct Autoscaler {
+        /// Requests to the REST API.
+        requests: IntCounterVec = "http_server_requests_total" ["method", "code", "uri"],
+        /// Duration of requests to the REST API.
+        seconds: HistogramVec = "http_server_request_duration_seconds" ["method", "uri"] buckets BUCKETS,
+        /// REST API requests in flight.
+        in_flight: IntGaugeVec = "http_server_requests_in_flight" ["method"],
+        /// Requests from sidecars.
+        stats: IntCounter = "autoscaler_stats_handled",
+        /// Sidecar reports that could not be stored.
+        stats_errors: IntCounter = "autoscaler_stats_errors",
+
+        /// Scaling groups managed by the controller.
+        managed: IntGauge = "autoscaling_groups_managed",
+        /// Desired number of instances.
+        desired: GaugeVec = "autoscaling_desired_count" ["group"],
+        /// Maximum number of instances.
+        max: GaugeVec = "autoscaling_maximum_count" ["group"],
+        /// Minimum number of instances.
+        min: GaugeVec = "autoscaling_minimum_count" ["group"],
+        /// Instances that are starting or ready.
+        instances: GaugeVec = "autoscaling_instance_count" ["group"],
+        /// Instances that are ready.
+        ready: GaugeVec = "autoscaling_instance_running" ["group"],
+        /// Pods, including draining ones.
+        pods: GaugeVec = "autoscaling_cloud_instance_count" ["group"],
+        /// 1 if the scheduled period is active, and 0 otherwise.
+        period: GaugeVec = "scheduled_scaling_active_period" ["group", "period"],
+    }
 }
 
 impl RestMetrics {
-    pub fn new(registry: &Registry, autoscaler: bool) -> Self {
-        let group = |name: &str, help: &str| float_gauges(registry, name, help, &["namespace", "shard", "kind"]);
-        Self {
-            requests: counters(
-                registry,
-                "roompin_controller_rest_requests_total",
-                "Requests to the REST API, by route and status code.",
-                &["route", "code"],
-            ),
-            seconds: histograms(
-                registry,
-                "roompin_controller_rest_request_seconds",
-                "Duration of requests to the REST API, by route.",
-                &["route"],
-                &BUCKETS,
-            ),
-            in_flight: gauge(registry, "roompin_controller_rest_requests_in_flight", "REST API requests in flight."),
-            sidecar: counters(
-                registry,
-                "roompin_controller_sidecar_calls_total",
-                "Requests from sidecars, by route and result.",
-                &["route", "result"],
-            ),
-            reconfigurations: counters(
-                registry,
-                "roompin_controller_reconfigurations_total",
-                "Reconfigurations that sidecars completed, by result. The result is failed if the script is missing or exits with an error.",
-                &["result"],
-            ),
-            tokens: counters(
-                registry,
-                "roompin_controller_rest_tokens_refused_total",
-                "Tokens that the REST API rejected, by reason.",
-                &["reason"],
-            ),
-            keys: counters(
-                registry,
-                "roompin_controller_rest_key_fetches_total",
-                "Requests to fetch a public key from the key server, by result.",
-                &["result"],
-            ),
-            groups: [
-                (group("roompin_controller_group_desired", "Desired number of instances."), |sample| {
-                    Some(sample.status.desired.into())
-                }),
-                (group("roompin_controller_group_instances", "Instances that are starting or ready."), |sample| {
-                    Some(sample.status.count.into())
-                }),
-                (group("roompin_controller_group_ready", "Instances that are ready."), |sample| {
-                    Some(sample.status.ready.into())
-                }),
-                (group("roompin_controller_group_starting", "Instances that are starting."), |sample| {
-                    Some(sample.status.starting.into())
-                }),
-                (group("roompin_controller_group_draining", "Instances that are draining."), |sample| {
-                    Some(sample.status.draining.into())
-                }),
-                (group("roompin_controller_group_min", "Minimum number of instances."), |sample| {
-                    Some(sample.min.into())
-                }),
-                (group("roompin_controller_group_max", "Maximum number of instances."), |sample| {
-                    Some(sample.max.into())
-                }),
-                (group("roompin_controller_group_idle", "Idle recorders."), |sample| {
-                    sample.kind.is_recorder().then(|| sample.status.idle.into())
-                }),
-                (group("roompin_controller_group_busy", "Busy recorders."), |sample| {
-                    sample.kind.is_recorder().then(|| sample.status.busy.into())
-                }),
-                (
-                    group("roompin_controller_group_stress", "Mean stress level. Absent if no instance reports one."),
-                    |sample| sample.status.stress.as_ref()?.parse().ok(),
-                ),
-            ],
-            autoscaler: autoscaler.then(|| Autoscaler::new(registry)),
-        }
+    /// Also exports the metrics under jitsi-autoscaler's names.
+    pub fn add_autoscaler_names(&mut self, registry: &Registry) {
+        self.autoscaler = Some(Autoscaler::register(registry));
     }
 
     /// Records the start of a request.
@@ -220,15 +186,24 @@ impl RestMetrics {
 
     /// Replaces all group series before a scrape, so that deleted groups are no longer exported.
     pub fn update(&self, samples: &[GroupSample]) {
-        for (family, value) in &self.groups {
+        let set = |family: &GaugeVec, value: fn(&GroupSample) -> Option<f64>| {
             family.reset();
-            for one in samples {
-                if let Some(value) = value(one) {
-                    let labels = [one.namespace.as_str(), &one.shard, one.kind.as_str()];
-                    family.with_label_values(&labels).set(value);
+            for group in samples {
+                if let Some(value) = value(group) {
+                    family.with_label_values(&[group.namespace.as_str(), &group.shard, group.kind.as_str()]).set(value);
                 }
             }
-        }
+        };
+        set(&self.desired, |group| Some(group.status.desired.into()));
+        set(&self.instances, |group| Some(group.status.count.into()));
+        set(&self.ready, |group| Some(group.status.ready.into()));
+        set(&self.starting, |group| Some(group.status.starting.into()));
+        set(&self.draining, |group| Some(group.status.draining.into()));
+        set(&self.min, |group| Some(group.min.into()));
+        set(&self.max, |group| Some(group.max.into()));
+        set(&self.idle, |group| group.kind.is_recorder().then(|| group.status.idle.into()));
+        set(&self.busy, |group| group.kind.is_recorder().then(|| group.status.busy.into()));
+        set(&self.stress, |group| group.status.stress.as_ref()?.parse().ok());
 
         if let Some(names) = &self.autoscaler {
             names.update(samples);
@@ -237,63 +212,21 @@ impl RestMetrics {
 }
 
 impl Autoscaler {
-    fn new(registry: &Registry) -> Self {
-        let group = |name: &str, help: &str| float_gauges(registry, name, help, &["group"]);
-        Self {
-            managed: float_gauge(registry, "autoscaling_groups_managed", "Scaling groups managed by the controller."),
-            groups: [
-                (group("autoscaling_desired_count", "Desired number of instances."), |sample| {
-                    Some(sample.status.desired.into())
-                }),
-                (group("autoscaling_maximum_count", "Maximum number of instances."), |sample| Some(sample.max.into())),
-                (group("autoscaling_minimum_count", "Minimum number of instances."), |sample| Some(sample.min.into())),
-                (group("autoscaling_instance_count", "Instances that are starting or ready."), |sample| {
-                    Some(sample.status.count.into())
-                }),
-                (group("autoscaling_instance_running", "Instances that are ready."), |sample| {
-                    Some(sample.status.ready.into())
-                }),
-                (group("autoscaling_cloud_instance_count", "Pods, including draining ones."), |sample| {
-                    Some((sample.status.count + sample.status.draining).into())
-                }),
-            ],
-            period: float_gauges(
-                registry,
-                "scheduled_scaling_active_period",
-                "1 if the scheduled period is active, and 0 otherwise.",
-                &["group", "period"],
-            ),
-            stats: counter(registry, "autoscaler_stats_handled", "Requests from sidecars."),
-            stats_errors: counter(registry, "autoscaler_stats_errors", "Sidecar reports that could not be stored."),
-            requests: counters(
-                registry,
-                "http_server_requests_total",
-                "Requests to the REST API.",
-                &["method", "code", "uri"],
-            ),
-            seconds: histograms(
-                registry,
-                "http_server_request_duration_seconds",
-                "Duration of requests to the REST API.",
-                &["method", "uri"],
-                &BUCKETS,
-            ),
-            in_flight: gauges(registry, "http_server_requests_in_flight", "REST API requests in flight.", &["method"]),
-        }
-    }
-
     fn update(&self, samples: &[GroupSample]) {
-        #[allow(clippy::cast_precision_loss, reason = "the number of groups fits in an f64")]
-        self.managed.set(samples.len() as f64);
+        self.managed.set(as_gauge(samples.len()));
 
-        for (family, value) in &self.groups {
+        let set = |family: &GaugeVec, value: fn(&GroupSample) -> i32| {
             family.reset();
-            for one in samples {
-                if let Some(value) = value(one) {
-                    family.with_label_values(&[one.name.as_str()]).set(value);
-                }
+            for group in samples {
+                family.with_label_values(&[&group.name]).set(value(group).into());
             }
-        }
+        };
+        set(&self.desired, |group| group.status.desired);
+        set(&self.max, |group| group.max);
+        set(&self.min, |group| group.min);
+        set(&self.instances, |group| group.status.count);
+        set(&self.ready, |group| group.status.ready);
+        set(&self.pods, |group| group.status.count + group.status.draining);
 
         self.period.reset();
         for one in samples {
@@ -305,9 +238,24 @@ impl Autoscaler {
     }
 }
 
-/// Registers the warning counters. The Kubernetes controller and the `machines` command export them under the same
-/// name.
-pub fn warning_counters(registry: &Registry) -> IntCounterVec {
-    let help = "Warnings that the controller emitted, by reason. On Kubernetes, each is an event.";
-    counters(registry, "roompin_controller_warnings_total", help, &["reason"])
+common::metrics! {
+    /// The warning counters, which the Kubernetes controller and the `machines` command export under the same name.
+    pub struct Warnings {
+        /// Warnings that the controller emitted, by reason. On Kubernetes, each is an event.
+        counts: IntCounterVec = "roompin_controller_warnings_total" ["reason"],
+    }
+}
+
+impl Warnings {
+    /// Creates the series of these reasons with a value of zero.
+    pub fn export(&self, reasons: &[&str]) {
+        for reason in reasons {
+            self.counts.with_label_values(&[reason]);
+        }
+    }
+
+    /// Counts a warning.
+    pub fn inc(&self, reason: &str) {
+        self.counts.with_label_values(&[reason]).inc();
+    }
 }

@@ -2,12 +2,10 @@
 
 use std::{collections::HashMap, sync::Arc};
 
-use common::metrics as reg;
-use prometheus::{IntGauge, Registry};
+use common::metrics::{Counters, IntGauge, Success};
 use proxy_base::{
     clock::Clock,
     events::{Category, Severity},
-    metrics::{Counters, Success},
 };
 use proxy_config::account_key::AccountKey;
 use proxy_http::{
@@ -18,29 +16,14 @@ use proxy_routing::replicas::{ClusterHandle, challenges::Challenges};
 
 use super::{domain::Domain, issued::Issued, schedule::History, store};
 
-/// The metrics `roompin_acme_*`.
-pub struct AcmeMetrics {
-    orders: Counters<Success>,
-    failing: IntGauge,
-    next_order: IntGauge,
-}
-
-impl AcmeMetrics {
-    pub fn new(to: &Registry) -> Self {
-        let orders = reg::counters(to, "roompin_acme_orders_total", "ACME certificate orders, by result.", &["result"]);
-        Self {
-            orders: Counters::new(|result| orders.with_label_values(&[result])),
-            failing: reg::gauge(
-                to,
-                "roompin_acme_failing",
-                "1 while a certificate is due but cannot be obtained, or the ACME state cannot be stored; otherwise 0.",
-            ),
-            next_order: reg::gauge(
-                to,
-                "roompin_acme_next_order_timestamp_seconds",
-                "Time of the next renewal or retry, in Unix time; 0 without tls.acme.",
-            ),
-        }
+common::metrics! {
+    pub struct AcmeMetrics {
+        /// ACME certificate orders, by result.
+        orders: Counters<Success> = "roompin_acme_orders_total" ["result"],
+        /// 1 while a certificate is due but cannot be obtained, or the ACME state cannot be stored; otherwise 0.
+        failing: IntGauge = "roompin_acme_failing",
+        /// Time of the next renewal or retry, in Unix time; 0 without tls.acme.
+        next_order: IntGauge = "roompin_acme_next_order_timestamp_seconds",
     }
 }
 

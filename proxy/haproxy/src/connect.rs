@@ -12,7 +12,7 @@ use std::{
 };
 
 use bytes::{Buf, BytesMut};
-use proxy_base::{local_error, log::LogThrottle, metrics::HaproxyRefusal};
+use proxy_base::{local_error, log::LogThrottle};
 use proxy_config::{Haproxy, HaproxyPeer, Peer};
 use proxy_routing::shards::discovery::Hosts;
 use rand::RngExt;
@@ -28,7 +28,7 @@ use super::{
     link::{self, Report, Reporter, Up},
     session::{Session, SharedDefinition},
 };
-use crate::metrics::PeeringMetrics;
+use crate::metrics::{HaproxyRefusal, PeeringMetrics};
 
 /// Timeout for a handshake, from connecting to receiving the status line.
 const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(5);

@@ -4,10 +4,11 @@
 //! HAProxy's doc/peers.txt describes the peers protocol 2.1. The protocol has no leader and no timestamps: the last
 //! update wins. The migration guide lists the resulting limits, and [`table`] describes how conflicts are resolved.
 //!
-//! This crate may use `proxy-routing` and the crates below that.
+//! [`exporter`] gives the metrics the names of HAProxy's. This crate may use `proxy-routing` and the crates below that.
 #![allow(missing_docs, reason = "internal crate: as for private items, a comment must add to the name")]
 
 mod connect;
+pub mod exporter;
 #[cfg(any(fuzzing, test, feature = "testing"))]
 pub mod fuzzing;
 mod hello;

@@ -51,25 +51,26 @@ pub(super) struct UpdateOut {
     pub(super) left: Option<Duration>,
 }
 
-/// Outcome of applying an update from HAProxy.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-pub(crate) enum UpdateOutcome {
-    /// The room was unknown and is pinned to HAProxy's shard.
-    New,
-    /// The update matches the local pin.
-    Same,
-    /// The room moves to HAProxy's shard.
-    Followed,
-    /// The local pin is kept and sent to HAProxy.
-    Kept,
-    /// HAProxy maps two encodings of the room name to different shards. The entry that was received first wins.
-    Split,
-    /// The entry has no server, or its server does not map to a shard.
-    UnknownServer,
-    /// The key is truncated or is not a valid room name.
-    Unusable,
-    /// The table has reached its maximum size.
-    Full,
+common::label! {
+    /// Outcome of applying an update from HAProxy.
+    pub(crate) enum UpdateOutcome {
+        /// The room was unknown and is pinned to HAProxy's shard.
+        New = "new",
+        /// The update matches the local pin.
+        Same = "same",
+        /// The room moves to HAProxy's shard.
+        Followed = "followed",
+        /// The local pin is kept and sent to HAProxy.
+        Kept = "kept",
+        /// HAProxy maps two encodings of the room name to different shards. The entry that was received first wins.
+        Split = "split",
+        /// The entry has no server, or its server does not map to a shard.
+        UnknownServer = "unknown_server",
+        /// The key is truncated or is not a valid room name.
+        Unusable = "unusable",
+        /// The table has reached its maximum size.
+        Full = "full",
+    }
 }
 
 /// Side effect that the peering task must perform.

@@ -286,7 +286,7 @@ impl Task {
 
     fn apply_update(&mut self, update: &UpdateIn) {
         let outcome = self.table.apply_update(update, self.parts.clock.now());
-        self.parts.peering_metrics.count_update(outcome);
+        self.parts.peering_metrics.updates.inc(outcome);
 
         match outcome {
             UpdateOutcome::UnknownServer

@@ -16,10 +16,9 @@ use std::{
 use bytes::Bytes;
 use dashmap::DashMap;
 use moka::sync::Cache;
-use proxy_base::metrics::Budget;
 
 pub(crate) use self::policy::{ANONYMOUS_FIELDS, Identity, Key, is_application_file, page_of, refers_to};
-use crate::limits::Budgets;
+use crate::{limits::Budgets, metrics::Budget};
 
 const LIFETIME: Duration = Duration::from_secs(60);
 /// The lifetime of the first copy of a script's version. Each further copy lasts twice as long, up to [`LIFETIME`].

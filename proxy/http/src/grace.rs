@@ -5,7 +5,7 @@
 
 use std::time::Duration;
 
-use proxy_base::metrics::GaugeGuard;
+use common::metrics::GaugeGuard;
 use proxy_routing::routing::{Location, RequestTarget, Routing};
 use router_core::{
     room::{RoomKey, Target},

@@ -2,11 +2,11 @@
 
 use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher, Hash};
 
-use proxy_base::{
+use proxy_routing::{
     joining::{Failure, Subject},
     metrics::JoinOutcome,
+    routing::{PinOutcome, Routed},
 };
-use proxy_routing::routing::{PinOutcome, Routed};
 
 use crate::{ProxyState, info::RequestInfo};
 

@@ -18,6 +18,7 @@ pub mod join_steps;
 pub mod limits;
 pub mod list_reload;
 pub mod meetings;
+pub mod metrics;
 pub mod pool;
 mod room_api;
 mod routes;

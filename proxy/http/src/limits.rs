@@ -20,7 +20,7 @@ use std::sync::{
     atomic::{AtomicUsize, Ordering},
 };
 
-use prometheus::{IntCounter, IntGauge};
+use common::metrics::{IntCounter, IntGauge};
 pub(crate) use proxy_base::log::throttle::LogThrottle;
 
 pub(crate) use self::{

@@ -31,7 +31,7 @@ pub async fn run(shared: Arc<ProxyState>) {
 }
 
 fn report(shared: &ProxyState, Refreshed { field, result }: Refreshed) {
-    shared.metrics.routes.list_reloaded(field, result.is_ok().into());
+    shared.metrics.list_reloaded(field, result.is_ok().into());
     match result {
         Ok(entries) => {
             tracing::info!(entries, "{field} reloaded");

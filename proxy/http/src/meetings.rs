@@ -3,8 +3,12 @@
 use std::{io, sync::Arc, task::Context, time::Duration};
 
 use futures_util::future::BoxFuture;
-use proxy_base::prediction::{Prediction, Scenario};
-use proxy_routing::{routing::Routed, shards::connect::ShardStream, tunnel_registry::HealthChange};
+use proxy_routing::{
+    prediction::{Prediction, Scenario},
+    routing::Routed,
+    shards::connect::ShardStream,
+    tunnel_registry::HealthChange,
+};
 use router_core::{
     preference::Releases,
     room::{RoomKey, RoomName},

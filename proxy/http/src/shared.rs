@@ -3,11 +3,9 @@
 use std::{sync::Arc, time::Instant};
 
 use arc_swap::{ArcSwap, ArcSwapOption};
-use proxy_base::{
-    metrics::{Metrics, RequestOutcome, ShardMetrics},
-    readiness::Readiness,
-};
+use proxy_base::readiness::Readiness;
 use proxy_routing::{
+    metrics::{RequestOutcome, ShardMetrics},
     routing::{NO_SHARD, PinOutcome, RequestTarget, Routed, Routing, retries::Reconsidered},
     shards::{connect::Connector, probe::FailureReports},
     tunnel_registry::Tunnels,
@@ -23,11 +21,12 @@ use super::{
     pool::Pool,
     settings::Settings,
 };
+use crate::metrics::HttpMetrics;
 
 /// The proxy's state, shared by all connections of the process.
 pub struct ProxyState {
     pub routing: Arc<Routing>,
-    pub metrics: Arc<Metrics>,
+    pub metrics: Arc<HttpMetrics>,
     pub tunnels: Arc<Tunnels>,
     pub meetings: Arc<dyn MeetingHooks>,
     pub limits: Limits,
@@ -175,13 +174,13 @@ impl ProxyState {
     /// Counts the outcome of a request or connection attempt for its shard or route.
     pub(crate) fn count(&self, routed: &Routed, outcome: RequestOutcome) {
         match routed.route() {
-            Some(route) => self.metrics.routes.request(route, outcome),
+            Some(route) => self.metrics.route_request(route, outcome),
             None => self.counters(routed).requests.inc(outcome),
         }
     }
 
     /// Returns the metrics of the request's shard. For a service, they are placeholders that are not exported.
     pub(crate) fn counters(&self, routed: &Routed) -> Arc<ShardMetrics> {
-        self.metrics.shard(routed.shard)
+        self.routing.metrics.shard(routed.shard)
     }
 }

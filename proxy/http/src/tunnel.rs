@@ -9,8 +9,8 @@ mod session;
 
 use std::{io, sync::Arc, time::Duration};
 
-use proxy_base::{metrics::TunnelOutcome, socket_options, stream::OverTcp};
-use proxy_routing::shards::connect::ShardStream;
+use proxy_base::{socket_options, stream::OverTcp};
+use proxy_routing::{metrics::TunnelOutcome, shards::connect::ShardStream};
 use tokio::{
     io::{AsyncWrite, AsyncWriteExt},
     time::timeout,

@@ -117,18 +117,22 @@ impl Worker {
 mod tests {
     use std::sync::mpsc;
 
-    use prometheus::{IntCounter, IntGauge};
+    use common::metrics::Registry;
     use tokio::io::AsyncReadExt;
 
     use super::*;
-    use crate::limits::{Budgets, Capacity, Connections, Cost};
+    use crate::{
+        limits::{Budgets, Capacity, Connections, Cost},
+        metrics::HttpMetrics,
+    };
 
     #[tokio::test]
     async fn connections_are_spread_evenly_and_run_on_assigned_worker() {
         let workers = start(3).unwrap();
-        let (open, total) = (IntGauge::new("open", "-").unwrap(), IntCounter::new("total", "-").unwrap());
-        let connections = Connections::new(workers.len(), open, total);
-        let budgets = Budgets::new(Capacity::default(), 1, std::sync::Arc::default());
+        let metrics = HttpMetrics::register(&Registry::new());
+        let connections =
+            Connections::new(workers.len(), metrics.connections_open.clone(), metrics.connections.clone());
+        let budgets = Budgets::new(Capacity::default(), 1, metrics.into());
         let admit = || connections.admit(budgets.reserve(None, Cost::default()).unwrap());
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let (served, seen) = mpsc::channel();

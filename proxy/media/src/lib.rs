@@ -14,9 +14,9 @@ mod state;
 
 use std::{io, net::UdpSocket, sync::Arc, time::Duration};
 
-use proxy_base::{clock::Clock, liveness::TASKS, metrics::Metrics, readiness::Readiness};
+use proxy_base::{clock::Clock, liveness::TASKS, readiness::Readiness};
 use proxy_config::Media;
-use proxy_routing::shards::discovery::DiscoveryEvents;
+use proxy_routing::{metrics::Metrics, shards::discovery::DiscoveryEvents};
 use router_core::media::Flows;
 use tokio::{
     sync::watch,
@@ -78,7 +78,7 @@ impl MediaPort {
 pub struct MediaParts {
     clock: Clock,
     pub metrics: Arc<MediaMetrics>,
-    process_metrics: Arc<Metrics>,
+    discovery_metrics: Arc<Metrics>,
     readiness: Readiness,
     discovery_events: DiscoveryEvents,
 }
@@ -92,8 +92,8 @@ impl MediaParts {
     ) -> Self {
         Self {
             clock,
-            metrics: Arc::new(MediaMetrics::new(metrics.registry())),
-            process_metrics: Arc::clone(metrics),
+            metrics: Arc::new(MediaMetrics::register(metrics.registry())),
+            discovery_metrics: Arc::clone(metrics),
             readiness: readiness.clone(),
             discovery_events: Arc::clone(discovery_events),
         }
@@ -170,7 +170,7 @@ async fn run(
     port: MediaPort,
     parts: &MediaParts,
 ) -> io::Result<()> {
-    let MediaParts { clock, metrics, process_metrics, readiness, discovery_events } = parts;
+    let MediaParts { clock, metrics, discovery_metrics, readiness, discovery_events } = parts;
     let mut config = configured.borrow_and_update().clone();
     let public = port.sockets(&config).await?;
 
@@ -215,7 +215,7 @@ async fn run(
                 // A source that was still running could report once more after it has been forgotten.
                 sources.stop().await;
                 for removed in source_names(&previous).difference(&source_names(&config)) {
-                    process_metrics.forget_discovery_source(removed);
+                    discovery_metrics.forget_discovery_source(removed);
                 }
 
                 sources = Sources::start(&config, discovery_events, &flows.bridges());

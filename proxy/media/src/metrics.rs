@@ -3,17 +3,11 @@
 use std::{collections::BTreeMap, net::SocketAddr, sync::Arc};
 
 use arc_swap::ArcSwapOption;
-use common::metrics::{counter, counters, gauge, gauges};
-use prometheus::{IntCounter, IntCounterVec, IntGauge, IntGaugeVec, Registry};
-use proxy_base::{
-    label,
-    metrics::{Counters, Label, as_gauge},
-};
+use common::metrics::{Counters, IntCounter, IntGauge, Label, as_gauge};
 use proxy_config::Media;
 use router_core::media::{BridgeName, Bridges, Census, Dropped, End};
 use serde::Serialize;
 
-const STATES: [&str; 3] = ["asking", "open", "resting"];
 const DIRECTIONS: [&str; 2] = ["to_bridge", "to_client"];
 const END_REASONS: [(End, &str); 4] = [
     (End::BridgeSilent, "bridge_silent"),
@@ -22,10 +16,9 @@ const END_REASONS: [(End, &str); 4] = [
     (End::BridgeGone, "bridge_gone"),
 ];
 
-label! {
-/// Reason why a packet was dropped: one of those in [`Dropped`], or `TooLong` or `SendFailed` from socket I/O.
-    #[allow(unreachable_pub, reason = "the macro makes public enums")]
-    DropReason {
+common::label! {
+    /// Reason why a packet was dropped: one of those in [`Dropped`], or `TooLong` or `SendFailed` from socket I/O.
+    pub(crate) enum DropReason {
         NoFlow = "no_flow",
         UnknownBridge = "unknown_bridge",
         Relay = "relay",
@@ -84,49 +77,35 @@ pub struct BridgeView {
     pub bytes_to_clients: u64,
 }
 
-pub struct MediaMetrics {
-    pub(super) drops: Counters<DropReason>,
-    pub(super) state_failures: IntCounter,
-    max_flows: IntGauge,
-    flows: IntGaugeVec,
-    ended: IntCounterVec,
-    packets: IntCounterVec,
-    bytes: IntCounterVec,
-    view: ArcSwapOption<View>,
+common::metrics! {
+    pub struct MediaMetrics {
+        /// Packets that were dropped, by reason.
+        pub(super) drops: Counters<DropReason> = "roompin_media_drops_total" ["reason"],
+        /// Failed writes of media.state.
+        pub(super) state_failures: IntCounter = "roompin_media_state_failures_total",
+        /// Maximum number of unconfirmed and open flows.
+        max_flows: IntGauge = "roompin_media_max_flows",
+    } with {
+        bridges: BridgeFamilies = BridgeFamilies::register,
+        view: ArcSwapOption<View>,
+    }
+}
+
+common::metrics! {
+    struct BridgeMetrics in BridgeFamilies {
+        /// Flows by state: asking (not yet confirmed), open, or resting (ended, port not yet reusable).
+        flows: [IntGauge; 3] = "roompin_media_flows" ["bridge", "state" = ["asking", "open", "resting"]],
+        /// Flows that have ended, by reason.
+        ended: [IntCounter; 4] =
+            "roompin_media_flows_ended_total" ["bridge", "reason" = END_REASONS.map(|(_, reason)| reason)],
+        /// Packets relayed.
+        packets: [IntCounter; 2] = "roompin_media_packets_total" ["bridge", "direction" = DIRECTIONS],
+        /// Bytes relayed, excluding UDP and IP headers.
+        bytes: [IntCounter; 2] = "roompin_media_bytes_total" ["bridge", "direction" = DIRECTIONS],
+    }
 }
 
 impl MediaMetrics {
-    pub(crate) fn new(to: &Registry) -> Self {
-        let drops = counters(to, "roompin_media_drops_total", "Packets that were dropped, by reason.", &["reason"]);
-        let by_direction = ["bridge", "direction"];
-
-        Self {
-            drops: Counters::new(|reason| drops.with_label_values(&[reason])),
-            state_failures: counter(to, "roompin_media_state_failures_total", "Failed writes of media.state."),
-            max_flows: gauge(to, "roompin_media_max_flows", "Maximum number of unconfirmed and open flows."),
-            flows: gauges(
-                to,
-                "roompin_media_flows",
-                "Flows by state: asking (not yet confirmed), open, or resting (ended, port not yet reusable).",
-                &["bridge", "state"],
-            ),
-            ended: counters(
-                to,
-                "roompin_media_flows_ended_total",
-                "Flows that have ended, by reason.",
-                &["bridge", "reason"],
-            ),
-            packets: counters(to, "roompin_media_packets_total", "Packets relayed.", &by_direction),
-            bytes: counters(
-                to,
-                "roompin_media_bytes_total",
-                "Bytes relayed, excluding UDP and IP headers.",
-                &by_direction,
-            ),
-            view: ArcSwapOption::empty(),
-        }
-    }
-
     /// Returns the latest state, or `None` until the router has started.
     pub fn view(&self) -> Option<View> {
         self.view.load().as_deref().cloned()
@@ -148,43 +127,27 @@ impl MediaMetrics {
         let is_known =
             |name: &BridgeName| known.get_key_value(name).is_some_and(|(known, _)| known.as_str() == name.as_str());
         for gone in before.iter().flat_map(|view| &view.bridges).filter(|bridge| !is_known(&bridge.name)) {
-            self.remove_bridge(gone.name.as_str());
+            // Autoscaling replaces bridges often, so their series would otherwise accumulate.
+            self.bridges.remove(&[gone.name.as_str()]);
         }
     }
 
     fn record_bridge(&self, name: &BridgeName, address: SocketAddr, census: &Census) -> BridgeView {
-        let bridge = name.as_str();
+        let metrics = self.bridges.get(&[name.as_str()]);
         let &Census { asking, open, resting, .. } = census;
 
-        for (state, count) in STATES.into_iter().zip([asking, open, resting]) {
-            self.flows.with_label_values(&[bridge, state]).set(as_gauge(count));
+        for (gauge, count) in metrics.flows.iter().zip([asking, open, resting]) {
+            gauge.set(as_gauge(count));
         }
-        for (end, reason) in END_REASONS {
-            let count = census.ended.iter().filter(|ended| **ended == end).count();
-            self.ended.with_label_values(&[bridge, reason]).inc_by(count as u64);
+        for (counter, (end, _)) in metrics.ended.iter().zip(END_REASONS) {
+            counter.inc_by(census.ended.iter().filter(|ended| **ended == end).count() as u64);
+        }
+        for (direction, traffic) in census.traffic.iter().enumerate() {
+            metrics.packets[direction].inc_by(traffic.packets);
+            metrics.bytes[direction].inc_by(traffic.bytes);
         }
 
-        let [bytes_to_bridge, bytes_to_clients] = [0, 1].map(|direction| {
-            let labels = [bridge, DIRECTIONS[direction]];
-            self.packets.with_label_values(&labels).inc_by(census.traffic[direction].packets);
-            let bytes = self.bytes.with_label_values(&labels);
-            bytes.inc_by(census.traffic[direction].bytes);
-            bytes.get()
-        });
-
+        let [bytes_to_bridge, bytes_to_clients] = metrics.bytes.map(|bytes| bytes.get());
         BridgeView { name: name.clone(), address, asking, open, resting, bytes_to_bridge, bytes_to_clients }
-    }
-
-    /// Removes a bridge's time series. Autoscaling replaces bridges often, so the series would otherwise accumulate.
-    fn remove_bridge(&self, bridge: &str) {
-        for state in STATES {
-            let _ = self.flows.remove_label_values(&[bridge, state]);
-        }
-
-        let traffic =
-            DIRECTIONS.into_iter().flat_map(|direction| [(&self.packets, direction), (&self.bytes, direction)]);
-        for (family, label) in traffic.chain(END_REASONS.map(|(_, reason)| (&self.ended, reason))) {
-            let _ = family.remove_label_values(&[bridge, label]);
-        }
     }
 }

@@ -101,7 +101,7 @@ impl Modules {
             refused_calls: Mutex::default(),
             refusal_log: LogThrottle::default(),
             is_exiting: watch::Sender::default(),
-            metrics: ModuleMetrics::new(routing.metrics.registry()),
+            metrics: ModuleMetrics::register(routing.metrics.registry()),
         })
     }
 

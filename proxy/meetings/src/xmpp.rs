@@ -14,7 +14,6 @@ mod resumption;
 use std::{io, sync::Arc, task::Context, time::Duration};
 
 use futures_util::future::BoxFuture;
-use proxy_base::prediction::{Prediction, Reason, Scenario};
 use proxy_http::{
     http1::transport::Transport,
     info::RequestInfo,
@@ -23,7 +22,12 @@ use proxy_http::{
     meetings::{LostSession, XmppHooks},
     tunnel::frames::FrameScanner,
 };
-use proxy_routing::{routing::Routed, shards::connect::ShardStream, tunnel_registry::HealthChange};
+use proxy_routing::{
+    prediction::{Prediction, Reason, Scenario},
+    routing::Routed,
+    shards::connect::ShardStream,
+    tunnel_registry::HealthChange,
+};
 use router_core::{
     room::RoomKey,
     shard::{ShardId, ShardState},

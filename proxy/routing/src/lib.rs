@@ -7,7 +7,10 @@
 
 #[cfg(any(test, feature = "testing"))]
 pub mod fixtures;
+pub mod joining;
+pub mod metrics;
 pub mod moves;
+pub mod prediction;
 pub mod replicas;
 pub mod routing;
 pub mod shards;

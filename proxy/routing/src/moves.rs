@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use proxy_base::{events::Events, metrics::Metrics};
+use proxy_base::events::Events;
 use router_core::{
     preference::Missed,
     room::RoomKey,
@@ -10,7 +10,7 @@ use router_core::{
     shard::{ShardId, ShardName, ShardState},
 };
 
-use crate::tunnel_registry::Tunnels;
+use crate::{metrics::Metrics, tunnel_registry::Tunnels};
 
 /// The reason for a move.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -15,7 +15,7 @@ use std::sync::{Arc, OnceLock};
 
 use arc_swap::ArcSwapOption;
 use http::{HeaderName, HeaderValue};
-use proxy_base::{clock::Clock, events::Events, metrics::Metrics};
+use proxy_base::{clock::Clock, events::Events};
 use proxy_config::Front;
 use router_core::{
     preference::{Preference, Releases},
@@ -31,6 +31,7 @@ use self::{
     service::Service,
 };
 use crate::{
+    metrics::Metrics,
     moves::Moves,
     replicas::{ClusterHandle, sessions::SuspendedSessions},
     tunnel_registry::Tunnels,

@@ -25,7 +25,8 @@ use std::{
     time::Duration,
 };
 
-use proxy_base::{clock::Clock, liveness::TASKS, metrics::Metrics};
+use common::metrics::as_gauge;
+use proxy_base::{clock::Clock, liveness::TASKS};
 use router_core::router::Router;
 use tokio::{
     sync::Mutex,
@@ -38,6 +39,7 @@ pub use self::{
     format::{Decoder, Encoder, FormatError, Header, Sealing, VERSION},
     overrides::OverrideStore,
 };
+use crate::metrics::Metrics;
 
 /// The runbook for failed snapshots tells operators to search the log for this target.
 const LOG_TARGET: &str = "proxy::snapshot";
@@ -101,7 +103,7 @@ pub fn restore(
     };
 
     if let Restore::Restored { restored, .. } = outcome {
-        metrics.snapshot.restored_pins.set(i64::try_from(restored).unwrap_or(i64::MAX));
+        metrics.snapshot.restored_pins.set(as_gauge(restored));
     }
     outcome
 }
@@ -271,7 +273,7 @@ impl SnapshotWriter {
                 #[allow(clippy::cast_precision_loss, reason = "metrics are floats")]
                 metrics.last_success.set(self.clock.now().0 as f64 / 1000.0);
                 metrics.duration.set(started.elapsed().as_secs_f64());
-                metrics.bytes.set(i64::try_from(written.bytes).unwrap_or(i64::MAX));
+                metrics.bytes.set(as_gauge(written.bytes));
                 tracing::debug!(target: LOG_TARGET, path = %self.path.display(), pins = written.pins, "snapshot written");
             }
             Err(error) => {

@@ -4,11 +4,12 @@ use std::{io, net::SocketAddr, sync::Arc, time::Duration};
 
 use anyhow::Context;
 use proxy_acme as acme;
-use proxy_base::{clock::Clock, events::Events, metrics::Metrics};
+use proxy_base::{clock::Clock, events::Events};
 use proxy_config::{Config, secret};
-use proxy_http::{tls::Tls, workers};
+use proxy_http::{metrics::HttpMetrics, tls::Tls, workers};
 use proxy_media::MediaPort;
 use proxy_routing::{
+    metrics::Metrics,
     replicas::mesh::{Mesh, MeshConfig},
     shards::updates,
     snapshot::{self, OverrideStore, SnapshotWriter},
@@ -22,6 +23,7 @@ use router_core::{
 use tokio::net::TcpListener;
 
 use super::Start;
+use super::metrics::LifecycleMetrics;
 use crate::upgrade::{hand_over::Snapshots, socket::UpgradeSocket, takeover::Takeover, wire::Role};
 
 /// Time for which restored pins are kept while their shard has not been discovered yet.
@@ -31,6 +33,8 @@ const RESTORED_PIN_TTL: Duration = Duration::from_secs(30);
 pub(super) struct Base {
     pub(super) clock: Clock,
     pub(super) metrics: Arc<Metrics>,
+    pub(super) http_metrics: Arc<HttpMetrics>,
+    pub(super) lifecycle_metrics: Arc<LifecycleMetrics>,
     pub(super) events: Events,
     pub(super) hasher: KeyHasher,
     pub(super) replica: ReplicaId,
@@ -40,9 +44,9 @@ pub(super) struct Base {
 impl Base {
     pub(super) fn new(config: &Config) -> anyhow::Result<Self> {
         let clock = Clock::system();
-        let metrics = Arc::new(Metrics::new());
-        metrics.set_haproxy_names(config.haproxy_names.clone());
-        metrics.watch_runtime("main", tokio::runtime::Handle::current());
+        let metrics = Arc::new(Metrics::default());
+        let http_metrics = Arc::new(HttpMetrics::register(metrics.registry()));
+        let lifecycle_metrics = Arc::new(LifecycleMetrics::new(metrics.registry()));
 
         let hasher = match &config.rooms.key_file {
             Some(file) => KeyHasher::new(&secret::read(file).context("rooms.key_file")?),
@@ -60,7 +64,16 @@ impl Base {
         }));
         router.set_rules(Arc::clone(&config.rooms.prefer));
 
-        Ok(Self { clock, metrics, events: Events::new(clock), hasher, replica, router })
+        Ok(Self {
+            clock,
+            metrics,
+            http_metrics,
+            lifecycle_metrics,
+            events: Events::new(clock),
+            hasher,
+            replica,
+            router,
+        })
     }
 
     /// Returns the fingerprint of the room keys. Two processes can share pins only if their fingerprints match.
@@ -98,7 +111,7 @@ impl Bound {
 
         // Load certificates before the takeover, so that an unreadable certificate cannot abort an upgrade halfway.
         let tls = match &config.tls {
-            Some(settings) => Some(Arc::new(Tls::new(settings, Arc::clone(&base.metrics)).context("tls")?)),
+            Some(settings) => Some(Arc::new(Tls::new(settings, Arc::clone(&base.http_metrics)).context("tls")?)),
             None => None,
         };
         let acme = acme::Settings::of(config)?;

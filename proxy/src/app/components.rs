@@ -124,6 +124,7 @@ pub(super) fn watch_shards(
 /// Starts the tasks of the shard modules and the meeting check. They are idle until they are configured.
 pub(super) fn start_modules(
     config: &Config,
+    base: &Base,
     meeting_check: &Arc<MeetingCheck>,
     routing: &Arc<Routing>,
     connector: &Connector,
@@ -138,6 +139,7 @@ pub(super) fn start_modules(
     let checker = Checker {
         state: Arc::clone(meeting_check),
         routing: Arc::clone(routing),
+        http_metrics: Arc::clone(&base.http_metrics),
         modules: Arc::clone(&modules),
         connector: connector.clone(),
         updates: updates.clone(),
@@ -148,6 +150,7 @@ pub(super) fn start_modules(
 
 pub(super) fn admin_state(
     config: &Config,
+    base: &Base,
     routing: &Arc<Routing>,
     modules: &Arc<Modules>,
     updates: &ShardUpdates,
@@ -157,6 +160,7 @@ pub(super) fn admin_state(
     let token = config.admin.token_file.as_deref().map(secret::read_token).transpose().context("admin.token_file")?;
     let parts = AdminParts {
         routing: Arc::clone(routing),
+        http_metrics: Arc::clone(&base.http_metrics),
         modules: Arc::clone(modules),
         updates: updates.clone(),
         readiness: readiness.clone(),
@@ -178,10 +182,10 @@ fn certificate_rows(tls: &Tls) -> Vec<CertificateRow> {
     tls.statuses().into_iter().map(row).collect()
 }
 
-pub(super) fn start_workers(config: &Config, base: &Base) -> anyhow::Result<Arc<[Worker]>> {
+pub(super) fn start_workers(config: &Config, admin: &AdminState) -> anyhow::Result<Arc<[Worker]>> {
     let workers = workers::start(config.threads).context("failed to start the worker threads")?;
     for (number, worker) in workers.iter().enumerate() {
-        base.metrics.watch_runtime(&format!("client-{number}"), worker.runtime.clone());
+        admin.watch_runtime(&format!("client-{number}"), worker.runtime.clone());
     }
     Ok(workers.into())
 }

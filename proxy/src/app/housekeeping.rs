@@ -2,7 +2,7 @@
 
 use std::{sync::Arc, time::Duration};
 
-use proxy_base::{local_error, log};
+use proxy_base::log;
 use proxy_http::ProxyState;
 use proxy_routing::replicas::ClusterHandle;
 use router_core::{shard_set::Shard, time::Timestamp};
@@ -51,16 +51,13 @@ pub(super) async fn run(shared: Arc<ProxyState>, started: Instant) {
                 }
                 shared.files.sweep(&shared.budgets);
                 shared.budgets.tick(&shards, std::time::Instant::now());
-
-                let local_errors = &shared.metrics.budgets.local_errors;
-                local_errors.inc_by(local_error::count() - local_errors.get());
             }
             _ = measurement.tick() => shared.budgets.set_measured_memory(meter.read(&shared.tunnels.old_processes, shared.files.size())),
             _ = expiry.tick() => {
                 let now = shared.routing.clock.now();
                 let due = scan_slot(now);
                 for group in due_groups(scanned, due) {
-                    shared.metrics.pins_expired.inc_by(shared.routing.router.expire_group(group, now) as u64);
+                    shared.routing.metrics.pins_expired.inc_by(shared.routing.router.expire_group(group, now) as u64);
                 }
                 scanned = scanned.max(due);
             }

@@ -1,13 +1,15 @@
 //! The main loop, which handles signals, reload requests and connections to the upgrade socket.
 
-use std::{io, time::Duration};
+use std::{io, sync::Arc, time::Duration};
 
 use proxy_status::admin::ReloadRequest;
 use tokio::{net::UnixStream, sync::mpsc};
 
 use crate::{
     app::{
-        capacity, notify,
+        capacity,
+        metrics::LifecycleMetrics,
+        notify,
         reload::Reloader,
         shutdown::{SignalAction, Signals},
     },
@@ -38,6 +40,7 @@ pub(crate) enum StopReason {
 /// State of the main loop.
 pub(crate) struct MainLoop {
     hand_over: HandOver,
+    metrics: Arc<LifecycleMetrics>,
     /// `None` if `upgrade.socket` is not configured.
     socket: Option<UpgradeSocket>,
     callers: Option<mpsc::Receiver<Caller>>,
@@ -47,8 +50,8 @@ pub(crate) struct MainLoop {
 }
 
 impl MainLoop {
-    pub(crate) fn new(hand_over: HandOver, socket: Option<UpgradeSocket>) -> Self {
-        Self { hand_over, socket, callers: None, new_process: None, waiting: Vec::new() }
+    pub(crate) fn new(hand_over: HandOver, socket: Option<UpgradeSocket>, metrics: Arc<LifecycleMetrics>) -> Self {
+        Self { hand_over, metrics, socket, callers: None, new_process: None, waiting: Vec::new() }
     }
 
     /// Opens the upgrade socket and runs until a stop signal or a successful hand-over. After this returns, reload
@@ -206,7 +209,7 @@ impl MainLoop {
     }
 
     async fn abort_upgrade(&mut self, why: &str) {
-        self.hand_over.shared.metrics.upgrade.failures.inc();
+        self.metrics.upgrade_failures.inc();
         tracing::error!("upgrade failed, this process continues to serve: {why}");
 
         if let Some(new_process) = self.new_process.take() {

@@ -24,6 +24,8 @@ use proxy_routing::{
 };
 use proxy_status::admin::{AdminState, RefusedReload};
 
+use super::metrics::LifecycleMetrics;
+
 const MODULE_REMOVED: &str = "shard_module is removed: new meetings wait for up to two minutes after the last replica has \
     stopped polling, unless you delete the module's key file on each shard";
 
@@ -33,6 +35,7 @@ pub(crate) struct Reloader {
     /// The active configuration.
     pub(super) config: Config,
     pub(super) log: LogHandle,
+    pub(super) metrics: Arc<LifecycleMetrics>,
     pub(super) shared: Arc<ProxyState>,
     pub(super) admin: AdminState,
     pub(super) updates: ShardUpdates,
@@ -80,7 +83,7 @@ impl Reloader {
             Err(refused) => Err(refused),
         };
 
-        self.shared.metrics.config_reloaded(result.is_ok());
+        self.metrics.reloaded(result.is_ok());
         self.admin.set_refused_reload(result.as_ref().err());
         let events = &self.shared.routing.events;
         match &result {
@@ -225,7 +228,6 @@ impl Reloader {
             handle.set_claim_timeout(cluster.claim_timeout).await;
         }
 
-        self.shared.metrics.set_haproxy_names(new.haproxy_names.clone());
         self.prober.replace(&new.probes);
         // Update the shard registry after reconfiguring the health checks, so that late results from a disabled health
         // check are ignored.

@@ -95,7 +95,7 @@ impl Components {
         capacity: Capacity,
     ) -> anyhow::Result<Self> {
         let Bound { mut takeover, admin, front, tls, acme, mut mesh, haproxy, media, socket } = bound;
-        let Base { clock, metrics, events, router, .. } = base;
+        let Base { clock, metrics, http_metrics, events, router, .. } = base;
         let snapshot = config.snapshot.as_ref().map(|snapshot| snapshot.path.as_path());
         router.restore_bindings(takeover.bindings(snapshot, clock.now()));
 
@@ -106,9 +106,9 @@ impl Components {
         let moves = Moves::new(router, metrics, events, &tunnels);
 
         // Register these metrics even if clustering, HAProxy peering and ACME are disabled.
-        let acme_metrics = AcmeMetrics::new(metrics.registry());
-        let replica_metrics = Arc::new(ReplicaMetrics::new(metrics.registry()));
-        let peering = Arc::new(PeeringMetrics::new(metrics.registry()));
+        let acme_metrics = AcmeMetrics::register(metrics.registry());
+        let replica_metrics = Arc::new(ReplicaMetrics::register(metrics.registry()));
+        let peering = Arc::new(PeeringMetrics::register(metrics.registry()));
 
         let failure_reports = FailureReports::default();
         let sessions = Arc::default();
@@ -158,10 +158,10 @@ impl Components {
         takeover.import(&state::early_owners(&meeting_check), *clock);
 
         let (discovery, prober, connector) = watch_shards(config, base, &updates, discovery_events, &failure_reports)?;
-        let modules = start_modules(config, &meeting_check, &routing, &connector, &updates);
+        let modules = start_modules(config, base, &meeting_check, &routing, &connector, &updates);
 
         let (reload_requests, reloads) = mpsc::channel(1);
-        let state = admin_state(config, &routing, &modules, &updates, &readiness, tls.clone())?
+        let state = admin_state(config, base, &routing, &modules, &updates, &readiness, tls.clone())?
             .with_media(media.as_ref().map(|(_, parts)| Arc::clone(&parts.metrics)))
             .with_meeting_check(Arc::clone(&meeting_check))
             .with_reloads(reload_requests, path.into())
@@ -169,7 +169,8 @@ impl Components {
             .with_snapshot_writer(snapshots.as_ref().map(|snapshots| Arc::clone(&snapshots.writer)))
             .with_override_store(snapshots.as_ref().map(|snapshots| Arc::clone(&snapshots.overrides)));
         state.configure(config);
-        metrics.relays.configure(config);
+        state.watch_runtime("main", tokio::runtime::Handle::current());
+        http_metrics.relays.configure(config);
 
         let mut admin = AdminPort::new(admin, state);
         if !takeover.is_some() {
@@ -185,14 +186,14 @@ impl Components {
             failure_reports: failure_reports.clone(),
         });
 
-        let workers = start_workers(config, base)?;
+        let workers = start_workers(config, &admin.state)?;
         let shared = Arc::new(ProxyState {
             routing,
-            metrics: Arc::clone(metrics),
+            metrics: Arc::clone(http_metrics),
             tunnels,
             meetings,
             limits: Limits::default(),
-            budgets: Budgets::new(capacity, workers.len(), Arc::clone(metrics)),
+            budgets: Budgets::new(capacity, workers.len(), Arc::clone(http_metrics)),
             files: FileCache::default(),
             pools: std::array::from_fn(|_| Pool::new(workers.len())),
             connector,
@@ -299,7 +300,7 @@ impl Components {
     ///
     /// # Errors
     /// Fails if the old process has rolled back the hand-over.
-    pub(super) async fn accept(&mut self, config: &Config) -> anyhow::Result<Serving> {
+    pub(super) async fn accept(&mut self, config: &Config, base: &Base) -> anyhow::Result<Serving> {
         let shared = Arc::clone(&self.shared);
         let open = shared.metrics.connections_open.clone();
         let total = shared.metrics.connections.clone();
@@ -322,7 +323,7 @@ impl Components {
         let takeover = std::mem::take(&mut self.takeover);
         let generation = takeover.generation();
         let took_over = takeover.is_some();
-        shared.metrics.upgrade.generation.set(generation.into());
+        base.lifecycle_metrics.generation.set(generation.into());
 
         // This process accepts no connection before this point, so if it crashes earlier, the old process continues and
         // no client is dropped.

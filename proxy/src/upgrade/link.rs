@@ -73,7 +73,7 @@ pub(super) async fn serve_old(stream: UnixStream, pid: i32, shared: Arc<ProxySta
                 Ok(Frame::Message(Message::Responding(names))) => {
                     let shards = shared.routing.router.shards();
                     for shard in names.iter().filter_map(|name| shards.by_name(name.as_str())) {
-                        shared.metrics.shard(shard.id).record_prosody_response();
+                        shared.routing.metrics.shard(shard.id).record_prosody_response();
                     }
                 }
                 Ok(_) => return Err(io::Error::other("unexpected message, expected a tunnel report or a query")),
@@ -176,7 +176,7 @@ pub(crate) async fn follow_new(stream: UnixStream, shared: &ProxyState) -> io::R
                 None => break Ok(()),
             },
             _ = tick.tick() => {
-                let responding = slow_shards.responding(&shared.routing.router, &shared.metrics);
+                let responding = slow_shards.responding(&shared.routing.router, &shared.routing.metrics);
                 if !responding.is_empty()
                     && let Err(error) = wire::send(&mut to, &Message::Responding(responding)).await
                 {

@@ -8,6 +8,7 @@ mod carried;
 mod check_view;
 mod evacuation;
 mod health;
+mod metrics;
 mod page;
 mod predict;
 mod server;
@@ -36,9 +37,10 @@ use axum::{
     routing::{get, post, put},
 };
 use parking_lot::Mutex;
-use proxy_base::{liveness::TASKS, metrics, readiness::Readiness};
+use proxy_base::{liveness::TASKS, readiness::Readiness};
 use proxy_config::Config;
 use proxy_haproxy::HaproxyHandle;
+use proxy_http::metrics::HttpMetrics;
 use proxy_media::{MediaMetrics, View};
 use proxy_meetings::{meeting_check::MeetingCheck, shard_module::Modules};
 use proxy_routing::{
@@ -58,6 +60,7 @@ pub use self::api::{
 use self::{
     api::ApiError,
     auth::Token,
+    metrics::AdminMetrics,
     page::{Live, ReloadNotice},
 };
 use crate::findings::{self, CertificateRow};
@@ -76,6 +79,8 @@ const MAX_SCANS: usize = 2;
 #[derive(Clone)]
 pub struct AdminState {
     routing: Arc<Routing>,
+    metrics: Arc<AdminMetrics>,
+    http_metrics: Arc<HttpMetrics>,
     pub modules: Arc<Modules>,
     pub updates: ShardUpdates,
     readiness: Readiness,
@@ -112,6 +117,7 @@ pub struct AdminState {
 pub struct AdminParts {
     /// Routing state that the API reads and changes.
     pub routing: Arc<Routing>,
+    pub http_metrics: Arc<HttpMetrics>,
     pub modules: Arc<Modules>,
     /// Publishes the shard changes caused by an operator override.
     pub updates: ShardUpdates,
@@ -122,9 +128,11 @@ pub struct AdminParts {
 }
 
 impl From<AdminParts> for AdminState {
-    fn from(AdminParts { routing, modules, updates, readiness, token }: AdminParts) -> Self {
+    fn from(AdminParts { routing, http_metrics, modules, updates, readiness, token }: AdminParts) -> Self {
         Self {
+            metrics: Arc::new(AdminMetrics::register(routing.metrics.registry())),
             routing,
+            http_metrics,
             modules,
             updates,
             readiness,
@@ -192,6 +200,7 @@ impl AdminState {
         self.room_names.store(config.admin.room_names, Ordering::Relaxed);
         self.expects_shards.store(!config.shards.is_empty(), Ordering::Relaxed);
         self.settings.store(Arc::new(findings::Settings::new(config)));
+        self.metrics.haproxy_names.store(config.haproxy_names.clone().map(Arc::new));
     }
 
     /// Sets the refused reload that the status page shows, or clears it after a successful reload.
@@ -264,7 +273,7 @@ fn routes(state: AdminState) -> Routes {
     Routes::new()
         .route("/healthz", get(health::healthz))
         .route("/readyz", get(health::readyz))
-        .route("/metrics", get(scrape))
+        .route("/metrics", get(metrics::scrape))
         .merge(v1)
         .merge(page::public_routes())
         .fallback(api::unknown_path)
@@ -300,21 +309,6 @@ pub async fn serve(
         () = refreshes => {}
         () = server::serve(listener, routes(state), handed_over, shutdown) => {}
     }
-}
-
-/// `GET /metrics`
-async fn scrape(State(state): State<AdminState>) -> Result<Response, ApiError> {
-    let text = state
-        .scan(|state| {
-            state.routing.metrics.set_ready(state.readiness.is_ready());
-            state.routing.metrics.sample(&state.routing.router);
-            let (processes, tunnels) = state.routing.tunnels.older();
-            state.routing.metrics.show_older(processes, tunnels);
-            state.routing.metrics.encode()
-        })
-        .await?;
-
-    Ok(([(header::CONTENT_TYPE, metrics::CONTENT_TYPE)], text).into_response())
 }
 
 async fn enforce_timeout(request: Request, next: Next) -> Result<Response, ApiError> {

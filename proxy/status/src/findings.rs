@@ -24,7 +24,7 @@ use std::{
 };
 
 use common::manual;
-use proxy_base::prediction::Reason;
+use proxy_routing::prediction::Reason;
 use router_core::{shard::ShardState, time::Timestamp};
 use serde::{Deserialize, Serialize};
 

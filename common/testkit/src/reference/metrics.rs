@@ -63,13 +63,14 @@ fn collect(log: &str, scrape: &str) -> BTreeMap<String, Metric> {
 /// Returns the metric names in a program's source. They reveal metrics that the test's configuration does not enable.
 fn names_in_source(program: &str) -> Vec<String> {
     let mut names = Vec::new();
-    for code in find(format!("{}/src", program.trim_start_matches("roompin-")), "rs").iter().map(read) {
-        if code.contains("common::metrics") || code.contains("prometheus::") {
+    for code in find(program.trim_start_matches("roompin-"), "rs").iter().map(read) {
+        if code.contains("common::metrics! {") {
             let is_name = |text: &&str| text.chars().all(|c| c.is_ascii_alphanumeric() || c == '_');
             let literals = code.split('"').filter(|text| text.starts_with("roompin_")).filter(is_name);
             names.extend(literals.map(str::to_owned));
         }
     }
+    assert!(!names.is_empty(), "found no declaration of a metric in the source of {program}");
     names
 }
 

@@ -1,8 +1,7 @@
 //! Metrics for the load of each shard, the desired number of shards, and the conditions that need an operator.
 
-use common::metrics::{float_gauges, gauges};
+use common::metrics::{GaugeVec, IntGaugeVec};
 use controller_api::{JitsiStatus, condition_types as kinds};
-use prometheus::{GaugeVec, IntGaugeVec, Registry};
 
 /// Load of all shards and Jitsi resources, each identified by namespace and name.
 #[derive(Clone, Debug, Default, PartialEq)]
@@ -17,70 +16,38 @@ pub struct LoadSample {
     pub stalled: Vec<[String; 4]>,
 }
 
-pub(super) struct LoadMetrics {
-    shards: [IntGaugeVec; 3],
-    visitors: IntGaugeVec,
-    desired: IntGaugeVec,
-    stress: GaugeVec,
-    stalled: IntGaugeVec,
-    critical: IntGaugeVec,
+common::metrics! {
+    pub(super) struct LoadMetrics {
+        /// Participants on the shard, as reported by Jicofo. Visitors are excluded.
+        participants: IntGaugeVec = "roompin_controller_shard_people" ["namespace", "shard"],
+        /// Conferences on the shard, as reported by Jicofo.
+        conferences: IntGaugeVec = "roompin_controller_shard_conferences" ["namespace", "shard"],
+        /// Phone calls on the shard's Jigasi instances.
+        calls: IntGaugeVec = "roompin_controller_shard_calls" ["namespace", "shard"],
+        /// Visitors on the shard's visitor nodes, as reported by Jicofo.
+        visitors: IntGaugeVec = "roompin_controller_shard_visitors" ["namespace", "shard"],
+        /// Desired number of shards that accept conferences. The reason label shows what determines this value.
+        desired: IntGaugeVec = "roompin_controller_jitsi_desired_shards" ["namespace", "jitsi", "reason"],
+        /// Mean load of the autoscaled shards, where 1 is the target load.
+        stress: GaugeVec = "roompin_controller_jitsi_stress" ["namespace", "jitsi"],
+        /// 1 for each resource whose spec cannot take effect. The reason is Invalid, Malformed or RolloutStuck.
+        stalled: IntGaugeVec = "roompin_controller_stalled" ["namespace", "kind", "name", "reason"],
+        /// 1 for each Jitsi on which people cannot meet, with the reason from its failing condition.
+        critical: IntGaugeVec = "roompin_controller_jitsi_critical" ["namespace", "jitsi", "reason"],
+    }
 }
 
 impl LoadMetrics {
-    pub(super) fn new(registry: &Registry) -> Self {
-        let shards = [
-            (
-                "roompin_controller_shard_people",
-                "Participants on the shard, as reported by Jicofo. Visitors are excluded.",
-            ),
-            ("roompin_controller_shard_conferences", "Conferences on the shard, as reported by Jicofo."),
-            ("roompin_controller_shard_calls", "Phone calls on the shard's Jigasi instances."),
-        ];
-
-        Self {
-            shards: shards.map(|(name, help)| gauges(registry, name, help, &["namespace", "shard"])),
-            visitors: gauges(
-                registry,
-                "roompin_controller_shard_visitors",
-                "Visitors on the shard's visitor nodes, as reported by Jicofo.",
-                &["namespace", "shard"],
-            ),
-            desired: gauges(
-                registry,
-                "roompin_controller_jitsi_desired_shards",
-                "Desired number of shards that accept conferences. The reason label shows what determines this value.",
-                &["namespace", "jitsi", "reason"],
-            ),
-            stalled: gauges(
-                registry,
-                "roompin_controller_stalled",
-                "1 for each resource whose spec cannot take effect. The reason is Invalid, Malformed or RolloutStuck.",
-                &["namespace", "kind", "name", "reason"],
-            ),
-            critical: gauges(
-                registry,
-                "roompin_controller_jitsi_critical",
-                "1 for each Jitsi on which people cannot meet, with the reason from its failing condition.",
-                &["namespace", "jitsi", "reason"],
-            ),
-            stress: float_gauges(
-                registry,
-                "roompin_controller_jitsi_stress",
-                "Mean load of the autoscaled shards, where 1 is the target load.",
-                &["namespace", "jitsi"],
-            ),
-        }
-    }
-
     /// Replaces all series, so that deleted resources are no longer exported.
     pub(super) fn update(&self, sample: &LoadSample) {
-        self.shards.iter().chain([&self.visitors, &self.desired, &self.stalled]).for_each(IntGaugeVec::reset);
+        let shards = [&self.participants, &self.conferences, &self.calls];
+        shards.into_iter().chain([&self.visitors, &self.desired, &self.stalled]).for_each(IntGaugeVec::reset);
         self.critical.reset();
         self.stress.reset();
 
         sample.stalled.iter().for_each(|labels| self.stalled.with_label_values(labels).set(1));
         for (labels, figures) in &sample.shards {
-            for (family, figure) in self.shards.iter().zip(figures) {
+            for (family, figure) in shards.into_iter().zip(figures) {
                 if let Some(figure) = figure {
                     family.with_label_values(labels).set(*figure);
                 }
@@ -121,17 +88,17 @@ fn critical_reason(status: &JitsiStatus) -> Option<&str> {
 
 #[cfg(test)]
 mod tests {
-    use prometheus::TextEncoder;
+    use common::metrics::{Registry, encode};
 
     use super::*;
 
     #[test]
     fn visitors_are_exported_only_while_they_are_reported() {
         let registry = Registry::new();
-        let metrics = LoadMetrics::new(&registry);
+        let metrics = LoadMetrics::register(&registry);
         let scrape = |visitors| {
             metrics.update(&LoadSample { visitors, ..LoadSample::default() });
-            TextEncoder::new().encode_to_string(&registry.gather()).unwrap()
+            encode(&registry.gather())
         };
         let page = scrape(vec![(["video", "meet-0"].map(str::to_owned), 3000)]);
         assert!(page.contains(r#"roompin_controller_shard_visitors{namespace="video",shard="meet-0"} 3000"#), "{page}");

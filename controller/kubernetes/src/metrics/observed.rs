@@ -2,10 +2,9 @@
 
 use std::{collections::BTreeMap, time::Duration};
 
-use common::metrics::{counters, float_gauges};
+use common::metrics::{GaugeVec, IntCounterVec};
 use jiff::Timestamp;
 use parking_lot::Mutex;
-use prometheus::{GaugeVec, IntCounterVec, Registry};
 
 use super::LoadSample;
 
@@ -22,40 +21,23 @@ pub(crate) struct Observation {
     pub(crate) lacks_spare: bool,
 }
 
-pub(crate) struct ObservedMetrics {
-    /// The latest observation of each shard, and its total time without a spare.
-    shards: Mutex<BTreeMap<[String; 2], (Observation, Duration)>>,
-    gauges: [GaugeVec; 3],
-    without_spare: IntCounterVec,
+common::metrics! {
+    pub(crate) struct ObservedMetrics {
+        /// Stress level of the shard's most loaded bridge. Bridges of a DaemonSet are excluded.
+        highest_stress: GaugeVec = "roompin_controller_shard_highest_stress" ["namespace", "shard"],
+        /// Recordings that could not be stored yet, including those on an unreachable node or a failed recorder.
+        waiting_recordings: GaugeVec = "roompin_controller_shard_waiting_recordings" ["namespace", "shard"],
+        /// 1 if an idle recorder cannot upload to its bucket.
+        bucket_unusable: GaugeVec = "roompin_controller_shard_bucket_unusable" ["namespace", "shard"],
+        /// Time in which the shard had conferences, and no idle recorder although it should have had one.
+        without_spare: IntCounterVec = "roompin_controller_shard_without_spare_seconds_total" ["namespace", "shard"],
+    } with {
+        /// The latest observation of each shard, and its total time without a spare.
+        shards: Mutex<BTreeMap<[String; 2], (Observation, Duration)>>,
+    }
 }
 
 impl ObservedMetrics {
-    pub(super) fn new(registry: &Registry) -> Self {
-        let labels = &["namespace", "shard"];
-        let gauges = [
-            (
-                "roompin_controller_shard_highest_stress",
-                "Stress level of the shard's most loaded bridge. Bridges of a DaemonSet are excluded.",
-            ),
-            (
-                "roompin_controller_shard_waiting_recordings",
-                "Recordings that could not be stored yet, including those on an unreachable node or a failed recorder.",
-            ),
-            ("roompin_controller_shard_bucket_unusable", "1 if an idle recorder cannot upload to its bucket."),
-        ];
-
-        Self {
-            shards: Mutex::default(),
-            gauges: gauges.map(|(name, help)| float_gauges(registry, name, help, labels)),
-            without_spare: counters(
-                registry,
-                "roompin_controller_shard_without_spare_seconds_total",
-                "Time in which the shard had conferences, and no idle recorder although it should have had one.",
-                labels,
-            ),
-        }
-    }
-
     pub(crate) fn record(&self, namespace: &str, shard: &str, new: Observation) {
         let mut shards = self.shards.lock();
         let (old, without_spare) = shards.entry([namespace, shard].map(str::to_owned)).or_default();
@@ -70,12 +52,13 @@ impl ObservedMetrics {
     pub(super) fn update(&self, existing: &LoadSample) {
         let mut shards = self.shards.lock();
         shards.retain(|shard, _| existing.shards.iter().any(|(labels, _)| labels == shard));
-        self.gauges.iter().for_each(GaugeVec::reset);
+        [&self.highest_stress, &self.waiting_recordings, &self.bucket_unusable].into_iter().for_each(GaugeVec::reset);
         self.without_spare.reset();
 
         for (labels, (found, without_spare)) in &*shards {
-            let values = [found.highest_stress, found.waiting_recordings.into(), found.is_bucket_unusable.into()];
-            self.gauges.iter().zip(values).for_each(|(gauge, value)| gauge.with_label_values(labels).set(value));
+            self.highest_stress.with_label_values(labels).set(found.highest_stress);
+            self.waiting_recordings.with_label_values(labels).set(found.waiting_recordings.into());
+            self.bucket_unusable.with_label_values(labels).set(found.is_bucket_unusable.into());
             self.without_spare.with_label_values(labels).inc_by(without_spare.as_secs());
         }
     }

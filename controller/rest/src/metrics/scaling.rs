@@ -5,10 +5,9 @@
 
 use std::collections::BTreeMap;
 
-use common::metrics::counters;
+use common::metrics::{IntCounterVec, Registry};
 use controller_api::GroupKind;
-use parking_lot::{Mutex, MutexGuard};
-use prometheus::{IntCounterVec, Registry};
+use parking_lot::Mutex;
 
 use super::GroupSample;
 
@@ -25,51 +24,42 @@ pub struct ScalingCounts {
 
 /// Namespace, shard name and kind of a group.
 type Key = (String, String, GroupKind);
-/// A metric family and the function that returns its value for a group.
-type Column = (IntCounterVec, fn(&ScalingCounts) -> u64);
 
-/// Scaling counters of all groups.
-pub struct ScalingCounters {
-    known: Mutex<BTreeMap<Key, ScalingCounts>>,
-    ours: [Column; 3],
+common::metrics! {
+    /// Scaling counters of all groups.
+    pub struct ScalingCounters {
+        /// Instances created.
+        launched: IntCounterVec = "roompin_controller_group_launched_total" ["namespace", "shard", "kind"],
+        /// Instances selected for removal.
+        retired: IntCounterVec = "roompin_controller_group_retired_total" ["namespace", "shard", "kind"],
+        /// Transitions between scheduled periods.
+        edges: IntCounterVec = "roompin_controller_group_schedule_edges_total" ["namespace", "shard", "kind"],
+    } with {
+        known: Mutex<BTreeMap<Key, ScalingCounts>>,
+        autoscaler: Option<Autoscaler>,
+    }
+}
+
+common::metrics! {
     /// The same counters under jitsi-autoscaler's names.
-    autoscaler: Option<[Column; 3]>,
+    struct Autoscaler {
+        /// Instances created.
+        launched: IntCounterVec = "autoscaling_instance_launched_total" ["group"],
+        /// Instances selected for removal.
+        retired: IntCounterVec = "autoscaling_instance_downscaled_total" ["group"],
+        /// Transitions between scheduled periods.
+        edges: IntCounterVec = "scheduled_scaling_transitions_total" ["group"],
+    }
 }
 
 impl ScalingCounters {
-    pub fn new(registry: &Registry, autoscaler: bool) -> Self {
-        let columns = |labels: &[&str], names: [&str; 3]| -> [Column; 3] {
-            [
-                (counters(registry, names[0], "Instances created.", labels), |moved| moved.launched),
-                (counters(registry, names[1], "Instances selected for removal.", labels), |moved| moved.retired),
-                (counters(registry, names[2], "Transitions between scheduled periods.", labels), |moved| moved.edges),
-            ]
-        };
-
-        let ours = [
-            "roompin_controller_group_launched_total",
-            "roompin_controller_group_retired_total",
-            "roompin_controller_group_schedule_edges_total",
-        ];
-        let theirs = [
-            "autoscaling_instance_launched_total",
-            "autoscaling_instance_downscaled_total",
-            "scheduled_scaling_transitions_total",
-        ];
-
-        Self {
-            known: Mutex::default(),
-            ours: columns(&["namespace", "shard", "kind"], ours),
-            autoscaler: autoscaler.then(|| columns(&["group"], theirs)),
-        }
-    }
-
-    fn known(&self) -> MutexGuard<'_, BTreeMap<Key, ScalingCounts>> {
-        self.known.lock()
+    /// Also exports the counters under jitsi-autoscaler's names.
+    pub fn add_autoscaler_names(&mut self, registry: &Registry) {
+        self.autoscaler = Some(Autoscaler::register(registry));
     }
 
     pub fn add(&self, namespace: &str, shard: &str, kind: GroupKind, more: ScalingCounts) {
-        let mut known = self.known();
+        let mut known = self.known.lock();
         let moved = known.entry((namespace.to_owned(), shard.to_owned(), kind)).or_default();
         moved.launched += more.launched;
         moved.retired += more.retired;
@@ -77,30 +67,30 @@ impl ScalingCounters {
     }
 
     pub fn clear(&self) {
-        self.known().clear();
+        self.known.lock().clear();
     }
 
     /// Replaces the exported series with those of the groups in `samples`. The stored counts of all other groups are
     /// discarded, unless `samples` is empty.
     pub fn update(&self, samples: &[GroupSample]) {
         let key = |one: &GroupSample| (one.namespace.clone(), one.shard.clone(), one.kind);
-        let mut known = self.known();
+        let mut known = self.known.lock();
         if !samples.is_empty() {
             known.retain(|known, _| samples.iter().any(|one| key(one) == *known));
         }
 
-        let update = |columns: &[Column], labels: fn(&GroupSample) -> Vec<&str>| {
-            for (family, value) in columns {
-                family.reset();
-                for one in samples {
-                    let moved = known.get(&key(one)).copied().unwrap_or_default();
-                    family.with_label_values(&labels(one)).inc_by(value(&moved));
+        let update = |families: [&IntCounterVec; 3], labels: fn(&GroupSample) -> Vec<&str>| {
+            families.into_iter().for_each(IntCounterVec::reset);
+            for one in samples {
+                let ScalingCounts { launched, retired, edges } = known.get(&key(one)).copied().unwrap_or_default();
+                for (family, count) in families.into_iter().zip([launched, retired, edges]) {
+                    family.with_label_values(&labels(one)).inc_by(count);
                 }
             }
         };
-        update(&self.ours, |one| vec![one.namespace.as_str(), one.shard.as_str(), one.kind.as_str()]);
-        if let Some(columns) = &self.autoscaler {
-            update(columns, |one| vec![one.name.as_str()]);
+        update([&self.launched, &self.retired, &self.edges], |one| vec![&one.namespace, &one.shard, one.kind.as_str()]);
+        if let Some(names) = &self.autoscaler {
+            update([&names.launched, &names.retired, &names.edges], |one| vec![&one.name]);
         }
     }
 }

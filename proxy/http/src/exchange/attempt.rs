@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use proxy_base::{metrics::RequestOutcome, socket_options, stream::OverTcp};
-use proxy_routing::routing::Routed;
+use proxy_base::{socket_options, stream::OverTcp};
+use proxy_routing::{metrics::RequestOutcome, routing::Routed};
 
 use super::{Admitted, Client, Exchange, Failure, outcome, server::Server};
 use crate::{

@@ -6,12 +6,10 @@
 use std::time::{Duration, Instant};
 
 use bytes::BytesMut;
-use proxy_base::{
+use proxy_base::socket_options;
+use proxy_routing::{
     joining,
     metrics::{JoinOutcome, TunnelOutcome},
-    socket_options,
-};
-use proxy_routing::{
     routing::{PinOutcome, Routed},
     shards::connect::ShardStream,
 };

@@ -2,8 +2,10 @@
 
 use std::fmt::Display;
 
-use proxy_base::metrics::{RequestOutcome, TunnelOutcome};
-use proxy_routing::routing::Routed;
+use proxy_routing::{
+    metrics::{RequestOutcome, TunnelOutcome},
+    routing::Routed,
+};
 
 use super::{Admitted, Exchange, Failure};
 use crate::{

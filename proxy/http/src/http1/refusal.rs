@@ -2,13 +2,12 @@
 
 use bytes::Bytes;
 use http::HeaderValue;
-use proxy_base::metrics::FrontRefusal;
 use proxy_config::Front;
 use router_core::room::NameTooLong;
 use thiserror::Error;
 
 use super::response::{LocalResponse, PLAIN_TEXT};
-use crate::{info::HeadError, limits::OverBudget};
+use crate::{info::HeadError, limits::OverBudget, metrics::FrontRefusal};
 
 /// Reason why the proxy sends its own error response instead of a shard's response.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Error)]

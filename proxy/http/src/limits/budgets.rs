@@ -12,11 +12,9 @@ use std::{
     time::{Duration, Instant},
 };
 
+use common::metrics::{GaugeGuard, Label};
 use parking_lot::{Mutex, MutexGuard};
-use proxy_base::{
-    log::throttle::LogThrottle,
-    metrics::{Budget, GaugeGuard, Label, Metrics},
-};
+use proxy_base::log::throttle::LogThrottle;
 use router_core::shard_set::ShardSet;
 use tokio::time::{sleep, timeout};
 
@@ -28,7 +26,10 @@ use super::{
     share::PRESSURE,
     source::Source,
 };
-use crate::workers;
+use crate::{
+    metrics::{Budget, HttpMetrics},
+    workers,
+};
 
 /// Interval at which the first waiting request of a source checks the budgets again.
 const RETRY_INTERVAL: Duration = Duration::from_millis(10);
@@ -55,11 +56,11 @@ pub struct Budgets {
     /// watch it to detect that buffers will become free.
     progress: AtomicU64,
     throttles: [LogThrottle; Budget::ALL.len()],
-    metrics: Arc<Metrics>,
+    metrics: Arc<HttpMetrics>,
 }
 
 impl Budgets {
-    pub fn new(capacity: Capacity, workers: usize, metrics: Arc<Metrics>) -> Arc<Self> {
+    pub fn new(capacity: Capacity, workers: usize, metrics: Arc<HttpMetrics>) -> Arc<Self> {
         let budgets = Self {
             ledgers: Ledgers::new(workers),
             queues: Mutex::default(),

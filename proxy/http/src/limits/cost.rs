@@ -1,7 +1,9 @@
 //! Estimates of the resources that each kind of work holds, in the process and in the kernel.
 
-use proxy_base::metrics::{Budget, Label};
+use common::metrics::Label;
 use router_core::shard::ShardId;
+
+use crate::metrics::Budget;
 
 const KIB: u32 = 1024;
 

@@ -8,13 +8,14 @@ use std::{
     time::Duration,
 };
 
-use proxy_base::metrics::{Budget, Label};
+use common::metrics::Label;
 
 use super::{
     cost::{Amounts, Cost, Destination},
     share::{PRESSURE, is_within_share},
     source::Source,
 };
+use crate::metrics::Budget;
 
 /// The resources that one participant needs. A source's share is never smaller than this, however small the budget is.
 const PARTICIPANT: Amounts = [8, 8, 4, 256 * 1024, 1];

@@ -67,10 +67,11 @@ impl Ledgers {
 mod tests {
     use std::net::Ipv4Addr;
 
-    use proxy_base::metrics::Budget;
-
     use super::*;
-    use crate::limits::{Capacity, Cost, ledger::Charge};
+    use crate::{
+        limits::{Capacity, Cost, ledger::Charge},
+        metrics::Budget,
+    };
 
     #[test]
     fn workers_share_a_lock_only_while_one_has_half_of_its_part() {

@@ -7,7 +7,7 @@ use std::{collections::VecDeque, sync::Arc};
 
 use dashmap::DashMap;
 use parking_lot::{Mutex, MutexGuard};
-use proxy_base::metrics::ShardMetrics;
+use proxy_routing::metrics::ShardMetrics;
 use router_core::shard::ShardId;
 use tokio::sync::oneshot;
 
@@ -134,14 +134,14 @@ pub(crate) struct ShardPermit {
 impl ShardPermit {
     /// Creates a permit. The caller must already have counted it in `State::taken`.
     fn new(shard_queue: &Arc<ShardQueue>, metrics: Arc<ShardMetrics>) -> Self {
-        metrics.places.inc();
+        metrics.connections.inc();
         Self { shard_queue: Arc::clone(shard_queue), metrics }
     }
 }
 
 impl Drop for ShardPermit {
     fn drop(&mut self) {
-        self.metrics.places.dec();
+        self.metrics.connections.dec();
         self.shard_queue.lock().taken -= 1;
         self.shard_queue.serve_waiting();
     }
@@ -149,7 +149,7 @@ impl Drop for ShardPermit {
 
 #[cfg(test)]
 mod tests {
-    use proxy_base::metrics::Metrics;
+    use proxy_routing::metrics::Metrics;
 
     use super::*;
 
@@ -160,7 +160,7 @@ mod tests {
 
     impl TestQueues {
         fn new() -> Self {
-            Self(ShardQueues::default(), Metrics::new().shard(SHARD))
+            Self(ShardQueues::default(), Metrics::default().shard(SHARD))
         }
 
         fn enter(&self, shard: ShardId, limit: usize, queue: usize) -> Admission {

@@ -5,8 +5,7 @@ use std::{
     time::{Duration, Instant as StdInstant},
 };
 
-use proxy_base::metrics::{Budget, FrontRefusal, RequestOutcome};
-use proxy_routing::routing::Routed;
+use proxy_routing::{metrics::RequestOutcome, routing::Routed};
 use router_core::{room::Target, router::Route};
 use tokio::{
     net::TcpStream,
@@ -23,6 +22,7 @@ use crate::{
     limits::{
         Admission, ConnectionPermit, Cost, Destination, OverBudget, Reservation, ShardPermit, Source, TableLevel,
     },
+    metrics::{Budget, FrontRefusal},
     settings::Settings,
 };
 

@@ -3,8 +3,11 @@
 use std::{net::IpAddr, sync::Arc, time::Instant};
 
 use common::net::is_private;
-use proxy_base::{joining::Failure, metrics::RequestOutcome};
-use proxy_routing::routing::{RequestTarget, Routed, service::Service};
+use proxy_routing::{
+    joining::Failure,
+    metrics::RequestOutcome,
+    routing::{RequestTarget, Routed, service::Service},
+};
 use router_core::room::{Request, Target};
 
 use super::ConnectionHandler;

@@ -7,10 +7,7 @@
 
 use std::{net::SocketAddr, sync::Arc, time::Instant as StdInstant};
 
-use proxy_base::{
-    joining::{Failure, Subject},
-    metrics::Handshake,
-};
+use proxy_routing::joining::{Failure, Subject};
 use rustls::ServerConfig;
 use tokio::{
     net::TcpStream,
@@ -22,6 +19,7 @@ use crate::{
     http1::{client::ClientStream, refusal::Refusal},
     join_steps::party,
     limits::ConnectionPermit,
+    metrics::Handshake,
     tls::{HandshakeError, Tls, TlsStream, challenge},
     tunnel,
 };
@@ -104,7 +102,6 @@ impl ConnectionHandler {
             () = self.closing() => return None,
         };
 
-        let metrics = &self.shared.metrics;
         let result = match &done {
             Ok(Ok(())) if stream.is_resumed() => Handshake::Resumed,
             Ok(Ok(())) => Handshake::Full,
@@ -113,13 +110,13 @@ impl ConnectionHandler {
             Ok(Err(_)) => Handshake::Failed,
             Err(_) => Handshake::TimedOut,
         };
-        metrics.tls.handshakes.inc(result);
+        self.shared.metrics.tls.handshakes.inc(result);
 
         // Other failures do not count as attempts to join, because scanners cause most of them.
         match &done {
-            Ok(Ok(())) => metrics.tls_joining.succeed(Subject::Tls),
+            Ok(Ok(())) => self.shared.routing.metrics.tls_joining().succeed(Subject::Tls),
             Ok(Err(error)) if error.is_certificate_rejection() => {
-                metrics.tls_joining.fail(Subject::Tls, Failure::Certificate, party(peer.ip()));
+                self.shared.routing.metrics.tls_joining().fail(Subject::Tls, Failure::Certificate, party(peer.ip()));
             }
             _ => {}
         }

@@ -19,10 +19,10 @@ use std::{
 };
 
 use bytes::Bytes;
+use common::metrics::GaugeGuard;
 use futures_util::{FutureExt, StreamExt, future::BoxFuture, stream::FuturesUnordered};
 use h2::{RecvStream, server::SendResponse};
 use http::{Request, header::CONTENT_LENGTH};
-use proxy_base::metrics::{Budget, GaugeGuard};
 use thiserror::Error;
 use tokio::time::{Instant, Sleep, sleep_until, timeout_at};
 
@@ -39,6 +39,7 @@ use crate::{
     http1::{client::ClientStream, refusal::Refusal},
     http2::{ReadLimit, Responder, Socket, request},
     limits::{Cost, Source},
+    metrics::Budget,
     settings::Settings,
 };
 

@@ -3,8 +3,10 @@
 use std::{net::SocketAddr, time::Instant};
 
 use http::HeaderValue;
-use proxy_base::metrics::{FrontRefusal, RequestOutcome};
-use proxy_routing::routing::{RequestTarget, Routed};
+use proxy_routing::{
+    metrics::RequestOutcome,
+    routing::{RequestTarget, Routed},
+};
 use router_core::room::Target;
 
 use super::ConnectionHandler;
@@ -18,6 +20,7 @@ use crate::{
         response::LocalResponse,
     },
     info::{GeneratedId, RequestInfo},
+    metrics::FrontRefusal,
     routes::{Arrival, Decision, ProcessState, Reply, ReplyKind},
     settings::Settings,
 };
@@ -94,7 +97,7 @@ impl ConnectionHandler {
         if let Some(route) = reply.route {
             let is_refused = reply.kind == ReplyKind::TooLarge;
             let outcome = if is_refused { RequestOutcome::Refused } else { RequestOutcome::from_status(status) };
-            metrics.routes.request(route, outcome);
+            metrics.route_request(route, outcome);
         }
 
         let ended = EndedRequest {

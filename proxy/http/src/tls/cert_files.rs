@@ -6,11 +6,13 @@ use std::{
     sync::Arc,
 };
 
-use proxy_base::{clock::Clock, metrics::Metrics};
+use proxy_base::clock::Clock;
 use proxy_config::{
     CertificateFiles,
     certificate::{self, Certificate},
 };
+
+use crate::metrics::HttpMetrics;
 
 /// A configured file or directory, with the certificates that were loaded from it.
 #[derive(Clone)]
@@ -54,7 +56,7 @@ impl Source {
 
     /// Loads new and changed files, and forgets files that were removed from a directory. A file that fails to load
     /// keeps its previous version and does not affect the others. Returns whether anything has changed.
-    pub(super) fn refresh(&mut self, metrics: &Metrics) -> bool {
+    pub(super) fn refresh(&mut self, metrics: &HttpMetrics) -> bool {
         let chains = match list(&self.settings) {
             Ok(chains) => chains,
             Err(error) => return self.fail(&error, metrics),
@@ -92,7 +94,7 @@ impl Source {
     }
 
     /// Records an error of the whole directory, and returns whether it is new.
-    fn fail(&mut self, error: &str, metrics: &Metrics) -> bool {
+    fn fail(&mut self, error: &str, metrics: &HttpMetrics) -> bool {
         let status = Some(format!("Reload failed: {error}"));
         let is_new = self.error != status;
         if is_new {
@@ -107,7 +109,7 @@ impl Source {
 
 impl WatchedFile {
     /// Loads the files if they have changed, and returns whether they have.
-    fn refresh(&mut self, settings: &CertificateFiles, metrics: &Metrics) -> bool {
+    fn refresh(&mut self, settings: &CertificateFiles, metrics: &HttpMetrics) -> bool {
         let before = fingerprint(settings, &self.chain);
         if Some(before) == self.fingerprint {
             return false;

@@ -8,7 +8,7 @@ use std::{path::PathBuf, sync::Arc, time::Duration};
 
 use arc_swap::ArcSwap;
 use parking_lot::Mutex;
-use proxy_base::{clock::Clock, liveness::TASKS, metrics::Metrics};
+use proxy_base::{clock::Clock, liveness::TASKS};
 use proxy_config::{
     Tls as TlsSettings, TlsVersion,
     certificate::{self, Certificate},
@@ -23,6 +23,7 @@ use rustls::{
 use tokio::time::MissedTickBehavior;
 
 use super::{ALPN_H2, cert_files::Source, names::SniResolver};
+use crate::metrics::HttpMetrics;
 
 /// Interval between checks for changed certificate files.
 const POLL_INTERVAL: Duration = Duration::from_secs(2);
@@ -83,7 +84,7 @@ pub struct Tls {
     statuses: ArcSwap<Vec<CertificateStatus>>,
     /// Session ticket keys. They are kept across reloads, so that returning clients can still resume their sessions.
     tickets: Arc<dyn ProducesTickets>,
-    metrics: Arc<Metrics>,
+    metrics: Arc<HttpMetrics>,
 }
 
 #[derive(Clone)]
@@ -99,7 +100,7 @@ impl Tls {
     ///
     /// # Errors
     /// Fails if a file is unreadable or invalid.
-    pub fn new(settings: &TlsSettings, metrics: Arc<Metrics>) -> Result<Self, TlsError> {
+    pub fn new(settings: &TlsSettings, metrics: Arc<HttpMetrics>) -> Result<Self, TlsError> {
         let tickets = Ticketer::new()?;
         let state = State { settings: settings.clone(), sources: load(settings)?, managed: Vec::new() };
         let current = ArcSwap::from_pointee(state.server_config(&tickets)?);

@@ -9,10 +9,10 @@ use std::{
     time::{Duration, Instant},
 };
 
+use common::metrics::Label;
 use proxy_base::{
     local_error,
     log::access::{self, TARGET},
-    metrics::{FrontRefusal, Label, RelayCounters, RelayDirection, RelayEnd},
 };
 use proxy_config::AccessLog;
 use proxy_routing::{routing::NO_SHARD, shards::connect::ShardStream, tunnel_registry::CloseCause};
@@ -23,6 +23,7 @@ use crate::{
     ProxyState,
     http1::{client::ClientStream, transport::Transport},
     limits::{ConnectionPermit, Cost, Destination},
+    metrics::{FrontRefusal, RelayCounters, RelayDirection, RelayEnd},
     settings::{RelayServer, Settings},
 };
 

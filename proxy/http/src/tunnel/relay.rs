@@ -10,11 +10,12 @@ mod flow;
 
 use std::task::{Context, Poll};
 
-use proxy_base::{
-    metrics::{CloseReason, Label},
-    stream::{OverTcp, with_scratch},
+use common::metrics::Label;
+use proxy_base::stream::{OverTcp, with_scratch};
+use proxy_routing::{
+    metrics::CloseReason,
+    tunnel_registry::{CloseCause, Tunnel, TunnelGuard},
 };
-use proxy_routing::tunnel_registry::{CloseCause, Tunnel, TunnelGuard};
 use tokio::{
     io::{AsyncRead, AsyncWrite},
     net::TcpStream,

@@ -9,13 +9,10 @@ use std::{
     time::Duration,
 };
 
-use proxy_base::{
+use proxy_base::{socket_options, stream::OverTcp};
+use proxy_routing::{
     metrics::{Direction, ShardMetrics, TunnelOutcome},
     prediction::{Prediction, Scenario},
-    socket_options,
-    stream::OverTcp,
-};
-use proxy_routing::{
     routing::{PinOutcome, Routed},
     tunnel_registry::{CloseCause, HealthChange, Tunnel, TunnelGuard},
 };

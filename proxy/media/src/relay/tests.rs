@@ -29,7 +29,8 @@ impl Fixture {
         let bridge = Peer::bind("127.0.0.1:0").unwrap();
         let flows = Arc::new(Flows::new(Bounds { flows: 100, asking_per_source: 100 }));
         flows.set_bridges([("first".to_owned().try_into().unwrap(), bridge.address)].into());
-        let (batches, metrics) = (Batches::new(&public), Arc::new(MediaMetrics::new(&prometheus::Registry::new())));
+        let (batches, metrics) =
+            (Batches::new(&public), Arc::new(MediaMetrics::register(&common::metrics::Registry::new())));
         // Flows are opened at `NOW`, and forward media only after a delay.
         let clock = Clock::starting_at(NOW + Duration::from_secs(1));
         Self { relay: Relay::new(public, flows, metrics, clock).unwrap(), batches, bridge }

@@ -6,8 +6,10 @@ use std::{
     time::{Duration, Instant},
 };
 
-use proxy_base::{liveness::TASKS, metrics::JoinOutcome};
+use proxy_base::liveness::TASKS;
+use proxy_http::metrics::HttpMetrics;
 use proxy_routing::{
+    metrics::JoinOutcome,
     routing::Routing,
     shards::{connect::Connector, updates::ShardUpdates},
 };
@@ -45,6 +47,7 @@ const RETEST_TIME: Duration = Duration::from_millis(75);
 pub struct Checker {
     pub state: Arc<MeetingCheck>,
     pub routing: Arc<Routing>,
+    pub http_metrics: Arc<HttpMetrics>,
     pub modules: Arc<Modules>,
     pub connector: Connector,
     pub updates: ShardUpdates,
@@ -81,7 +84,7 @@ impl Checker {
         let mut shards = self.state.shards.lock();
         for (name, removed) in shards.extract_if(|name, _| !set.by_name(name.as_str()).is_some_and(is_checked)) {
             removed.task.abort();
-            self.routing.metrics.tls.set_shard_expiry(&name, None);
+            self.http_metrics.tls.set_shard_expiry(&name, None);
         }
         while tasks.try_join_next().is_some() {}
 
@@ -177,7 +180,7 @@ impl Checker {
 
     fn store_audit(&self, name: &ShardName, audit: Audit) {
         if let Some(shard) = self.state.shards.lock().get_mut(name) {
-            self.routing.metrics.tls.set_shard_expiry(name, audit.certificate);
+            self.http_metrics.tls.set_shard_expiry(name, audit.certificate);
             shard.audit = Arc::new(audit);
         }
     }

@@ -5,7 +5,7 @@ use std::{
     sync::Arc,
 };
 
-use proxy_base::prediction::{Prediction, Reason, Scenario};
+use proxy_routing::prediction::{Prediction, Reason, Scenario};
 use router_core::{room::RoomKey, shard::ShardName};
 use serde::Deserialize;
 

@@ -6,7 +6,7 @@ use aws_lc_rs::{
     aead::{AES_256_GCM, Aad, LessSafeKey, Nonce, UnboundKey},
     hmac,
 };
-use proxy_base::joining::BridgeCounters;
+use proxy_routing::joining::BridgeCounters;
 use router_core::room::RoomKey;
 use serde::{Deserialize, Serialize, de::IgnoredAny};
 

@@ -7,7 +7,7 @@
 use std::{collections::BTreeSet, sync::LazyLock};
 
 use memchr::memmem::Finder;
-use proxy_base::prediction::Reason;
+use proxy_routing::prediction::Reason;
 use roxmltree::Node;
 use serde::{Deserialize, Serialize, de::IgnoredAny};
 use serde_json::Value;

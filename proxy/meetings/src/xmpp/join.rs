@@ -8,7 +8,7 @@ use std::{
 };
 
 use memchr::memmem;
-use proxy_base::{
+use proxy_routing::{
     joining::{Failure, Subject, TokenError},
     metrics::{JoinOutcome, ShardMetrics},
 };
@@ -238,8 +238,9 @@ fn has(bytes: &[u8], text: &str) -> bool {
 
 #[cfg(test)]
 mod tests {
-    use proxy_base::{clock::Clock, metrics::Metrics};
+    use proxy_base::clock::Clock;
     use proxy_http::tunnel::frames::text_frame;
+    use proxy_routing::metrics::Metrics;
     use router_core::shard::ShardId;
 
     use super::*;
@@ -247,7 +248,7 @@ mod tests {
     /// Returns the verdict after three guests have each sent a conference request, received `stanzas` and
     /// disconnected. A host joins after each guest.
     fn verdict(stanzas: &[&str]) -> Option<Failure> {
-        let counters = Metrics::new().shard(ShardId(0));
+        let counters = Metrics::default().shard(ShardId(0));
 
         for _ in 0..3 {
             let mut watch = JoinWatch::new(Arc::clone(&counters), 0, false);
@@ -291,7 +292,7 @@ mod tests {
 
     #[test]
     fn client_that_still_waits_for_jicofo_counts_as_failed() {
-        let counters = Metrics::new().shard(ShardId(0));
+        let counters = Metrics::default().shard(ShardId(0));
         let mut watch = JoinWatch::new(Arc::clone(&counters), 0, false);
         watch.phase = Phase::AwaitsJicofo(Instant::now() - JICOFO_TIMEOUT);
 

@@ -1,7 +1,6 @@
 //! Collects [`Evidence`] from both directions of an XMPP tunnel, and carries it across a resumption (XEP-0198).
 
-use proxy_base::prediction::Reason;
-use proxy_routing::replicas::sessions::SessionKey;
+use proxy_routing::{prediction::Reason, replicas::sessions::SessionKey};
 use roxmltree::{Document, Node, ParsingOptions};
 use serde::{Deserialize, Serialize};
 

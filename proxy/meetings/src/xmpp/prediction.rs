@@ -3,10 +3,8 @@
 use std::time::Duration;
 
 use base64::{Engine, engine::general_purpose::URL_SAFE_NO_PAD};
-use proxy_base::{
-    clock::Clock,
-    prediction::{Prediction, Reason, Scenario},
-};
+use proxy_base::clock::Clock;
+use proxy_routing::prediction::{Prediction, Reason, Scenario};
 use router_core::{room::RoomKey, shard::ShardId};
 use serde::Deserialize;
 

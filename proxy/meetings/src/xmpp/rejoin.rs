@@ -3,8 +3,8 @@
 //! The application reconnects if its room is destroyed with the room's own JID as the reason. For any other reason, it
 //! hangs up.
 
-use proxy_base::prediction::Reason;
 use proxy_http::{info::RequestInfo, tunnel::frames::text_frame};
+use proxy_routing::prediction::Reason;
 use router_core::room::RoomName;
 
 use super::{

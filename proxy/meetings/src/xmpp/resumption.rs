@@ -7,7 +7,7 @@
 
 use std::{io, time::Duration};
 
-use proxy_base::metrics::GaugeGuard;
+use common::metrics::GaugeGuard;
 use proxy_http::{
     grace::{POLL_INTERVAL, RESTART_TIMEOUT},
     info::RequestInfo,

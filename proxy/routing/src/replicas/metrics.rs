@@ -2,10 +2,8 @@
 
 use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
-use common::metrics::{counter, counters, float_gauges, gauge, gauges, histograms};
+use common::metrics::{Gauge, HistogramVec, IntCounter, IntCounterVec, IntGauge, IntGaugeVec, as_gauge, raise};
 use parking_lot::Mutex;
-use prometheus::{GaugeVec, HistogramVec, IntCounter, IntCounterVec, IntGauge, IntGaugeVec, Registry};
-use proxy_base::metrics::as_gauge;
 use router_core::cluster::{ClaimOutcome, ClusterEvent, Lane, ReplicaState};
 
 use crate::replicas::{
@@ -16,114 +14,54 @@ use crate::replicas::{
 /// Histogram buckets from 1 ms, the state machine's resolution, to 1 s, which is well above `cluster.claim_timeout`.
 const CLAIM_BUCKETS: [f64; 9] = [0.001, 0.002, 0.003, 0.005, 0.01, 0.025, 0.05, 0.15, 1.0];
 
-/// The cluster's metrics, such as `roompin_claim*`, `roompin_members` and `roompin_mesh_*`.
-pub struct ReplicaMetrics {
-    claims: HistogramVec,
-    unconfirmed: IntCounter,
-    conflicts: IntCounter,
-    settled: IntCounter,
-    differences: IntCounter,
-    /// Tunnels closed because their room moved to another shard.
-    pub(crate) healed_tunnels: IntCounter,
-    /// Messages that could not be decoded.
-    pub(crate) undecodable: IntCounter,
-    members: IntGaugeVec,
-    mesh_bytes: IntCounterVec,
-    mesh_dropped: IntCounterVec,
-    mesh_handshakes: IntCounterVec,
-    mesh_links: IntGauge,
-    mesh_errors: IntCounter,
-    mesh_waiting: IntGaugeVec,
-    mesh_lag: GaugeVec,
-    /// Addresses that currently have series in `mesh_waiting` and `mesh_lag`.
-    exported: Mutex<BTreeSet<String>>,
+common::metrics! {
+    pub struct ReplicaMetrics {
+        /// Time that a request for a new room waited, by which replica placed it: own (this replica owns the room),
+        /// owner, successor (the owner did not respond), fallback (no replica responded, so this one did), refused.
+        claims: HistogramVec =
+            "roompin_claim_seconds" ["outcome" = CLAIM_OUTCOMES.map(claim_outcome)] buckets CLAIM_BUCKETS,
+        /// Rooms placed without a timely confirmation from a second replica.
+        unconfirmed: IntCounter = "roompin_claims_unconfirmed_total",
+        /// Rooms found pinned to two shards. This is expected only after a network partition, or after claims between
+        /// replicas have timed out.
+        conflicts: IntCounter = "roompin_conflicts_total",
+        /// Pin conflicts that were resolved.
+        settled: IntCounter = "roompin_conflicts_settled_total",
+        /// Pin table buckets (out of 256) in which a repair found differences between two replicas.
+        differences: IntCounter = "roompin_repair_differences_total",
+        /// Tunnels closed because their room moved to another shard, which forces their clients to rejoin.
+        pub(crate) healed_tunnels: IntCounter = "roompin_heal_tunnels_closed_total",
+        /// Messages from other replicas that could not be decoded, because of an incompatible release or a bug.
+        pub(crate) undecodable: IntCounter = "roompin_mesh_undecodable_total",
+        /// Live replicas known to this one, including itself.
+        members: IntGaugeVec = "roompin_members" ["state"],
+        /// Bytes of messages between replicas, before encryption.
+        mesh_bytes: IntCounterVec = "roompin_mesh_bytes_total" ["lane", "direction"],
+        /// Messages dropped because a replica reads too slowly. The periodic repair recovers their contents.
+        mesh_dropped: IntCounterVec = "roompin_mesh_dropped_total" ["lane"],
+        /// Attempts to establish a link between replicas, by outcome.
+        mesh_handshakes: IntCounterVec = "roompin_mesh_handshakes_total" ["side", "outcome"],
+        /// Links to other replicas.
+        mesh_links: IntGauge = "roompin_mesh_links",
+        /// Links closed because the peer violated the protocol.
+        mesh_errors: IntCounter = "roompin_mesh_protocol_errors_total",
+    } with {
+        links: LinkFamilies = LinkFamilies::register,
+        /// Addresses that currently have series in `links`.
+        exported: Mutex<BTreeSet<String>>,
+    }
+}
+
+common::metrics! {
+    struct LinkGauges in LinkFamilies {
+        /// Bytes queued for sending to a replica, by replica address.
+        waiting: [IntGauge; 2] = "roompin_mesh_waiting_bytes" ["member", "lane" = ["urgent", "bulk"]],
+        /// Age of the oldest urgent message queued for a replica, by replica address.
+        lag: Gauge = "roompin_mesh_lag_seconds" ["member"],
+    }
 }
 
 impl ReplicaMetrics {
-    pub fn new(to: &Registry) -> Self {
-        let claims = histograms(
-            to,
-            "roompin_claim_seconds",
-            "Time that a request for a new room waited, by which replica placed it: own (this replica owns the room), \
-             owner, successor (the owner did not respond), fallback (no replica responded, so this one did), refused.",
-            &["outcome"],
-            &CLAIM_BUCKETS,
-        );
-        // Create every series up front, so that `increase()` also counts the first observation.
-        for outcome in CLAIM_OUTCOMES {
-            claims.with_label_values(&[claim_outcome(outcome)]);
-        }
-
-        Self {
-            claims,
-            unconfirmed: counter(
-                to,
-                "roompin_claims_unconfirmed_total",
-                "Rooms placed without a timely confirmation from a second replica.",
-            ),
-            conflicts: counter(
-                to,
-                "roompin_conflicts_total",
-                "Rooms found pinned to two shards. This is expected only after a network partition, or after claims \
-                 between replicas have timed out.",
-            ),
-            settled: counter(to, "roompin_conflicts_settled_total", "Pin conflicts that were resolved."),
-            differences: counter(
-                to,
-                "roompin_repair_differences_total",
-                "Pin table buckets (out of 256) in which a repair found differences between two replicas.",
-            ),
-            healed_tunnels: counter(
-                to,
-                "roompin_heal_tunnels_closed_total",
-                "Tunnels closed because their room moved to another shard, which forces their clients to rejoin.",
-            ),
-            undecodable: counter(
-                to,
-                "roompin_mesh_undecodable_total",
-                "Messages from other replicas that could not be decoded, because of an incompatible release or a bug.",
-            ),
-            members: gauges(to, "roompin_members", "Live replicas known to this one, including itself.", &["state"]),
-            mesh_bytes: counters(
-                to,
-                "roompin_mesh_bytes_total",
-                "Bytes of messages between replicas, before encryption.",
-                &["lane", "direction"],
-            ),
-            mesh_dropped: counters(
-                to,
-                "roompin_mesh_dropped_total",
-                "Messages dropped because a replica reads too slowly. The periodic repair recovers their contents.",
-                &["lane"],
-            ),
-            mesh_handshakes: counters(
-                to,
-                "roompin_mesh_handshakes_total",
-                "Attempts to establish a link between replicas, by outcome.",
-                &["side", "outcome"],
-            ),
-            mesh_links: gauge(to, "roompin_mesh_links", "Links to other replicas."),
-            mesh_errors: counter(
-                to,
-                "roompin_mesh_protocol_errors_total",
-                "Links closed because the peer violated the protocol.",
-            ),
-            mesh_waiting: gauges(
-                to,
-                "roompin_mesh_waiting_bytes",
-                "Bytes queued for sending to a replica, by replica address.",
-                &["member", "lane"],
-            ),
-            mesh_lag: float_gauges(
-                to,
-                "roompin_mesh_lag_seconds",
-                "Age of the oldest urgent message queued for a replica, by replica address.",
-                &["member"],
-            ),
-            exported: Mutex::default(),
-        }
-    }
-
     /// Counts a cluster event.
     pub(crate) fn count(&self, event: &ClusterEvent) {
         match event {
@@ -150,20 +88,16 @@ impl ReplicaMetrics {
 
         for (member, link) in members.iter().filter_map(|member| Some((member, member.link?))) {
             let address = member.node.address.to_string();
-            for (lane, bytes) in [("urgent", link.waiting.urgent), ("bulk", link.waiting.bulk)] {
-                self.mesh_waiting.with_label_values(&[&address, lane]).set(as_gauge(bytes));
-            }
-            self.mesh_lag.with_label_values(&[&address]).set(link.lag.as_secs_f64());
+            let LinkGauges { waiting: [urgent, bulk], lag } = self.links.get(&[&address]);
+            urgent.set(as_gauge(link.waiting.urgent));
+            bulk.set(as_gauge(link.waiting.bulk));
+            lag.set(link.lag.as_secs_f64());
             gone.remove(&address);
             exported.insert(address);
         }
 
         for address in gone {
-            // An error only means that the series does not exist.
-            for lane in ["urgent", "bulk"] {
-                let _ = self.mesh_waiting.remove_label_values(&[&address, lane]);
-            }
-            let _ = self.mesh_lag.remove_label_values(&[&address]);
+            self.links.remove(&[&address]);
         }
     }
 
@@ -175,7 +109,7 @@ impl ReplicaMetrics {
         }
         self.update_links(members);
 
-        self.mesh_links.set(i64::try_from(mesh.links()).unwrap_or(i64::MAX));
+        self.mesh_links.set(as_gauge(mesh.links()));
         raise(&self.mesh_errors, mesh.protocol_errors());
         for (lane, lane_name) in [(Lane::Urgent, "urgent"), (Lane::Bulk, "bulk")] {
             for (direction, name) in [(Direction::In, "in"), (Direction::Out, "out")] {
@@ -204,9 +138,4 @@ fn claim_outcome(outcome: ClaimOutcome) -> &'static str {
         ClaimOutcome::Fallback => "fallback",
         ClaimOutcome::Refused => "refused",
     }
-}
-
-/// Raises a Prometheus counter to a total that is counted elsewhere.
-fn raise(counter: &IntCounter, to: u64) {
-    counter.inc_by(to.saturating_sub(counter.get()));
 }

@@ -6,7 +6,6 @@ use std::{collections::HashMap, sync::Arc, time::Duration};
 
 use futures_util::future::join_all;
 use parking_lot::Mutex;
-use proxy_base::prediction::{Prediction, Scenario};
 use router_core::cluster::{Lane, ReplicaId};
 use serde::{Deserialize, Serialize};
 use tokio::{sync::oneshot, time::timeout};
@@ -16,6 +15,7 @@ use super::{
     mesh::{LinkInfo, MeshEvent, MeshHandle},
     reports::FRAME_TYPE,
 };
+use crate::prediction::{Prediction, Scenario};
 
 const RESPONSE_TIMEOUT: Duration = Duration::from_millis(800);
 /// Maximum number of rooms in a response, which must fit into a frame.

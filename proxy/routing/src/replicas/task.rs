@@ -16,7 +16,6 @@ use proxy_base::{
     clock::Clock,
     events::{Category, Events, Severity},
     liveness::TASKS,
-    metrics::Metrics,
     readiness::Readiness,
 };
 use router_core::{
@@ -31,6 +30,7 @@ use tokio::{
 
 use super::{ClusterHandle, Command, LaneBytes, Link, MAX_QUEUED_COMMANDS, Member, Predecessor, TaskChannels, View};
 use crate::{
+    metrics::Metrics,
     moves::Moves,
     replicas::{
         challenges::Challenges,

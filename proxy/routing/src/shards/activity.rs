@@ -5,11 +5,12 @@
 
 use std::{collections::HashMap, sync::Arc};
 
-use proxy_base::metrics::Metrics;
 use router_core::{
     router::Router,
     shard::{ShardId, ShardName},
 };
+
+use crate::metrics::Metrics;
 
 /// The health checks' view of the traffic of each shard. By default, there is no traffic.
 #[derive(Clone, Default)]

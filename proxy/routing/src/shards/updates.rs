@@ -7,7 +7,7 @@ use std::{
 };
 
 use parking_lot::Mutex;
-use proxy_base::{carry::Carry, clock::Clock, events::Events, metrics::Metrics, readiness::Readiness};
+use proxy_base::{carry::Carry, clock::Clock, events::Events, readiness::Readiness};
 use proxy_config::{Probes, SourceKind};
 use router_core::{
     registry::{ProbeKind, RegistrySettings, ShardEvent, ShardInput, ShardOverride},
@@ -23,6 +23,7 @@ use tokio::{
 };
 
 use crate::{
+    metrics::Metrics,
     shards::{
         activity::SlowShards,
         discovery::{DiscoveryError, DiscoveryEvent, DiscoveryEvents},

@@ -16,16 +16,17 @@ use std::{
     time::Duration,
 };
 
+use common::metrics::Success;
 use proxy_base::{
     events::{Category, Events, Severity},
     liveness::TASKS,
-    metrics::{Metrics, Success},
 };
 use router_core::{registry::ShardOverride, router::Router, shard::ShardState, time::Timestamp};
 use serde::{Deserialize, Serialize};
 use tokio::sync::Mutex;
 
 use super::file;
+use crate::metrics::Metrics;
 
 pub(super) const SUFFIX: &str = "overrides";
 

@@ -1,7 +1,8 @@
 use std::{fs, os::unix::fs::PermissionsExt, time::Duration};
 
+use common::metrics::Success;
 use proptest::prelude::*;
-use proxy_base::{events::Events, metrics::Success};
+use proxy_base::events::Events;
 use proxy_config::{Config, secret};
 use router_core::{
     pin::{DeciderId, Pin},
@@ -53,7 +54,7 @@ struct Fixture {
 
 impl Fixture {
     fn new() -> Self {
-        Self { dir: TempDir::new().unwrap(), metrics: Arc::new(Metrics::new()), clock: Clock::starting_at(NOW) }
+        Self { dir: TempDir::new().unwrap(), metrics: Arc::new(Metrics::default()), clock: Clock::starting_at(NOW) }
     }
 
     fn path(&self) -> PathBuf {

@@ -7,7 +7,6 @@ use std::{
 };
 
 use parking_lot::{Mutex, MutexGuard};
-use proxy_base::prediction::Scenario;
 use router_core::{
     room::RoomKey,
     router::Router,
@@ -16,6 +15,8 @@ use router_core::{
 };
 use serde::{Deserialize, Serialize};
 use tokio::sync::{mpsc, watch};
+
+use crate::prediction::Scenario;
 
 /// Maximum number of rooms tracked per old process. Further rooms are ignored, and their pins expire normally.
 const MAX_ROOMS: usize = 10_000_000;

@@ -7,10 +7,10 @@ use std::{
 };
 
 use parking_lot::Mutex;
-use proxy_base::prediction::{Prediction, Reason, Scenario};
 use router_core::shard_set::ShardSet;
 
 use super::{Tunnel, Tunnels};
+use crate::prediction::{Prediction, Reason, Scenario};
 
 const RESPONSE_TIMEOUT: Duration = Duration::from_millis(600);
 const POLL_INTERVAL: Duration = Duration::from_millis(2);

@@ -2,7 +2,8 @@
 
 use std::time::Duration;
 
-use proxy_base::{carry::Carry, clock::Clock, joining::Account};
+use proxy_base::{carry::Carry, clock::Clock};
+use proxy_routing::joining::Account;
 use router_core::shard::ShardName;
 use serde::{Deserialize, Serialize};
 
@@ -35,6 +36,8 @@ impl Carry for AdminState {
             updates: _,
             meeting_check: _,
             readiness: _,
+            metrics: _,
+            http_metrics: _,
             media: _,
             haproxy: _,
             // The next process has its own configuration, files and clients.
@@ -61,7 +64,7 @@ impl Carry for AdminState {
         items.extend(evacuations.all().into_iter().map(|(shard, state)| Item::Evacuation(shard, state)));
         items.extend(evaluator.incidents.list.iter().map(Incident::for_next_process).map(Item::Incident));
 
-        items.push(Item::TlsJoining(routing.metrics.tls_joining.account.lock().clone()));
+        items.push(Item::TlsJoining(routing.metrics.tls_joining().account.lock().clone()));
         for shard in routing.router.shards().iter() {
             let account = routing.metrics.shard(shard.id).joining.account.lock().clone();
             items.push(Item::Joining(shard.name.clone(), account));
@@ -78,7 +81,7 @@ impl Carry for AdminState {
                 Item::Finding(key, age) => self.monitor.lock().evaluator.set_age(key, age),
                 Item::WasLinked(was_linked) => self.monitor.lock().was_linked |= was_linked,
                 Item::Incident(incident) => self.monitor.lock().evaluator.incidents.list.push(incident),
-                Item::TlsJoining(account) => *self.routing.metrics.tls_joining.account.lock() = account,
+                Item::TlsJoining(account) => *self.routing.metrics.tls_joining().account.lock() = account,
                 Item::Joining(name, account) => {
                     if let Some(shard) = self.routing.router.shards().by_name(name.as_str()) {
                         *self.routing.metrics.shard(shard.id).joining.account.lock() = account;

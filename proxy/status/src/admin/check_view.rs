@@ -2,12 +2,12 @@
 
 use std::collections::HashMap;
 
-use proxy_base::{
-    clock::Clock,
+use proxy_base::clock::Clock;
+use proxy_meetings::shard_module::{Attendance, Status};
+use proxy_routing::{
     joining::{Counts, Step},
     metrics::JoinRecorder,
 };
-use proxy_meetings::shard_module::{Attendance, Status};
 use router_core::{
     shard::{ShardName, ShardState},
     shard_set::Shard,
@@ -79,7 +79,7 @@ impl CheckView {
 
         let metrics = &state.routing.metrics;
         let recorder = &metrics.shard(shard.id).joining;
-        let mut joining = vec![StepView::new(&metrics.tls_joining, Step::Tls, state.settings.load().terminates_tls)];
+        let mut joining = vec![StepView::new(metrics.tls_joining(), Step::Tls, state.settings.load().terminates_tls)];
         let is_checked = |step| shard.health != ShardState::Down && (step != Step::Media || has_counters);
         joining.extend(Step::OF_SHARD.map(|step| StepView::new(recorder, step, is_checked(step))));
 

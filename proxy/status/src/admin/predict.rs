@@ -2,7 +2,7 @@
 
 use std::time::{Duration, Instant};
 
-use proxy_base::prediction::{Prediction, Scenario};
+use proxy_routing::prediction::{Prediction, Scenario};
 
 use super::AdminState;
 use crate::findings::is_destination;

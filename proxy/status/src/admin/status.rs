@@ -11,11 +11,9 @@ use axum::{
     Json,
     extract::{Query, State, rejection::QueryRejection},
 };
-use proxy_base::{
-    clock::Clock,
-    local_error,
-    metrics::{FrontRefusal, Label, Success},
-};
+use common::metrics::{Label, Success};
+use proxy_base::{clock::Clock, local_error};
+use proxy_http::metrics::FrontRefusal;
 use proxy_meetings::shard_module::Attendance;
 use proxy_routing::replicas::reports::Setup;
 use router_core::{
@@ -97,7 +95,7 @@ impl Monitor {
             *self.series.entry([finding.severity.as_str(), &finding.kind].map(String::from)).or_default() += 1;
         }
         for (labels, count) in &self.series {
-            state.routing.metrics.findings.with_label_values(labels).set(*count);
+            state.metrics.findings.with_label_values(labels).set(*count);
         }
 
         verdict
@@ -106,7 +104,7 @@ impl Monitor {
     fn process(&mut self, state: &AdminState, now: Instant) -> ProcessFacts {
         let metrics = &state.routing.metrics;
         let (_, max_rooms) = state.routing.router.limits();
-        let (redirect_loops, redirected_peer) = *metrics.redirect_loops.lock();
+        let (redirect_loops, redirected_peer) = *state.http_metrics.redirect_loops.lock();
         let refused = state.refused_reload.load();
         let mut recent = |name: &str, total| self.events.increase(name.into(), total, now);
 
@@ -127,18 +125,18 @@ impl Monitor {
             refused_reload: refused.as_ref().map(|it| (it.refused.error.clone(), it.refused.advice.clone())),
             file_error: state.file_error.load().as_deref().cloned(),
             certificates: (state.certificates)(),
-            relays: metrics.relays.statuses(),
+            relays: state.http_metrics.relays.statuses(),
             discovery: metrics.discovery_problems.lock().clone(),
             name_conflicts: state.routing.router.name_conflicts(),
             refusals: FrontRefusal::ALL
                 .iter()
-                .map(|&it| (it, recent(it.as_str(), metrics.refusals.get(it).get())))
+                .map(|&it| (it, recent(it.as_str(), state.http_metrics.refusals.get(it).get())))
                 .collect(),
             redirect_loops: recent("redirects", redirect_loops),
             redirected_peer,
             snapshot_failures: recent("snapshots", metrics.snapshot.writes.get(Success::Error).get()),
             refused_records: recent("records", state.modules.refused_records()),
-            failing_tls: metrics.tls_joining.account.lock().failing(Clock::wall()),
+            failing_tls: metrics.tls_joining().account.lock().failing(Clock::wall()),
             refused_calls: state.modules.refused_calls(),
             local_errors: recent("local errors", local_error::count()),
             refused_flows: recent("flows", media.map_or(0, |media| media.refused())),

@@ -64,7 +64,15 @@ async fn start() -> Admin {
         handed_over,
     };
     let modules = Modules::new(&routing);
-    let state = AdminState::from(AdminParts { routing, modules, updates, readiness: Readiness::new([]), token: None });
+    let http_metrics = Arc::new(HttpMetrics::register(routing.metrics.registry()));
+    let state = AdminState::from(AdminParts {
+        routing,
+        http_metrics,
+        modules,
+        updates,
+        readiness: Readiness::new([]),
+        token: None,
+    });
     let hand_over = async move { _ = handed_over_rx.wait_for(|&handed_over| handed_over).await };
     tokio::spawn(serve(listener, state, hand_over, std::future::pending()));
     admin

@@ -7,17 +7,16 @@ use std::{
     time::Duration,
 };
 
-use proxy_base::{
-    joining::{Failing, Failure, Subject},
-    metrics::{CheckFailure, FrontRefusal, RelayStatus},
-    prediction::Prediction,
-};
 use proxy_config::{Config, Jitsi, Route, RouteAction};
+use proxy_http::metrics::{FrontRefusal, RelayStatus};
 use proxy_meetings::{
     meeting_check::{Assessment, Audit, Obstacle, RejoinPolicy},
     shard_module::{Attendance, Health, ShardReport, Status},
 };
 use proxy_routing::{
+    joining::{Failing, Failure, Subject},
+    metrics::CheckFailure,
+    prediction::Prediction,
     replicas::{
         mesh::Outcome,
         reports::{PeerReport, Setup},

@@ -1,6 +1,6 @@
 //! A prediction as the admin API, the status page and `ctl` show it.
 
-use proxy_base::prediction::{Outcome, Prediction, Reason};
+use proxy_routing::prediction::{Outcome, Prediction, Reason};
 use serde::Serialize;
 
 use super::count;

@@ -3,7 +3,7 @@
 use std::{net::SocketAddr, time::Duration};
 
 use common::net::is_private;
-use proxy_base::joining::{BridgeCounters, Failing, Failure, Step, Subject, TokenError, Verdict};
+use proxy_routing::joining::{BridgeCounters, Failing, Failure, Step, Subject, TokenError, Verdict};
 
 use super::{
     Finding,

@@ -2,7 +2,8 @@
 
 use std::time::Duration;
 
-use proxy_base::metrics::{FrontRefusal, Label};
+use common::metrics::Label;
+use proxy_http::metrics::FrontRefusal;
 use router_core::registry::NameConflict;
 
 use super::{

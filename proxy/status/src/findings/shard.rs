@@ -2,9 +2,9 @@
 
 use std::time::Duration;
 
-use proxy_base::metrics::CheckFailure;
 use proxy_config::SourceKind;
 use proxy_meetings::{meeting_check::LOOP_CURE, shard_module::Status};
+use proxy_routing::metrics::CheckFailure;
 use router_core::shard::ShardState;
 
 use super::{

@@ -4,8 +4,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use proxy_base::prediction::{Prediction, Reason};
 use proxy_config::Login;
+use proxy_routing::prediction::{Prediction, Reason};
 use router_core::{shard::ShardState, shard_set::Shard};
 use serde::Serialize;
 

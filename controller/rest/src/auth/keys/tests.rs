@@ -18,7 +18,7 @@ struct Server {
 impl Server {
     fn new(response: Result<Option<&str>, &str>) -> Self {
         let (requests, metrics) =
-            (Arc::new(AtomicUsize::new(0)), RestMetrics::new(&prometheus::Registry::new(), false));
+            (Arc::new(AtomicUsize::new(0)), RestMetrics::register(&common::metrics::Registry::new()));
         let response = Arc::new(Mutex::new(response.map(|text| text.map(str::to_owned)).map_err(str::to_owned)));
         let (counter, shared_response) = (requests.clone(), response.clone());
         let fetch: Fetch = Arc::new(move |_| {
@@ -104,7 +104,7 @@ async fn unknown_key_ids_use_bounded_memory() {
 async fn fetch_timeout_fails_the_lookup() {
     let fetch: Fetch = Arc::new(|_| Box::pin(std::future::pending()));
     let keys = KeyServer::new(fetch, Duration::from_secs(60));
-    let metrics = RestMetrics::new(&prometheus::Registry::new(), false);
+    let metrics = RestMetrics::register(&common::metrics::Registry::new());
     let now = Timestamp::from_second(0).unwrap();
     assert_eq!(keys.get("a", now, &metrics).await, Err(KeyError::Unreachable("request timed out".to_owned())));
 }

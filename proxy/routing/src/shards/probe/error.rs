@@ -2,10 +2,10 @@
 
 use std::{io, time::Duration};
 
-use proxy_base::{local_error, metrics::CheckFailure};
+use proxy_base::local_error;
 use router_core::{agent_check::AgentCheckError, registry::Sign};
 
-use crate::shards::http::HttpError;
+use crate::{metrics::CheckFailure, shards::http::HttpError};
 
 /// Reason why a health check failed. The admin API shows the message as the reason why a shard is down.
 #[derive(Debug, thiserror::Error)]

@@ -1,7 +1,7 @@
 //! `/v1/relays`: the servers of `tls.turn` and `tls.passthrough`.
 
 use axum::{Json, extract::State};
-use proxy_base::metrics::RelayStatus;
+use proxy_http::metrics::RelayStatus;
 use serde::Serialize;
 
 use crate::admin::AdminState;
@@ -13,5 +13,5 @@ pub(in crate::admin) struct RelayList {
 
 /// `GET /v1/relays`
 pub(in crate::admin) async fn list(State(state): State<AdminState>) -> Json<RelayList> {
-    Json(RelayList { relays: state.routing.metrics.relays.statuses() })
+    Json(RelayList { relays: state.http_metrics.relays.statuses() })
 }

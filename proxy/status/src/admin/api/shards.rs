@@ -10,11 +10,9 @@ use axum::{
     },
     http::StatusCode,
 };
-use proxy_base::{
-    events::{Category, Severity},
-    metrics::{Direction, RecentStatus},
-};
+use proxy_base::events::{Category, Severity};
 use proxy_meetings::{meeting_check::MeetingCheck, shard_module::Status};
+use proxy_routing::metrics::{Direction, RecentStatus};
 use router_core::{
     agent_check::{AgentAdmin, AgentWeight, MAX_WEIGHT},
     registry::ShardInput,

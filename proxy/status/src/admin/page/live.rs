@@ -73,7 +73,7 @@ impl Live {
 
             let mut sent = live.sent();
             let update = sent.next_update(&state);
-            state.routing.metrics.page_viewers.set(i64::try_from(live.viewers.count()).unwrap_or(i64::MAX));
+            state.metrics.page_viewers.set(i64::try_from(live.viewers.count()).unwrap_or(i64::MAX));
             live.viewers.tell(update);
         }
     }
@@ -228,7 +228,7 @@ fn json_array<'a>(items: impl Iterator<Item = &'a str>) -> String {
 pub(super) async fn stream(State(state): State<AdminState>) -> Result<Response, ApiError> {
     let viewer_state = state.clone();
     state.live.viewers.stream(move || viewer_state.live.subscribe(&viewer_state)).ok_or_else(|| {
-        state.routing.metrics.page_refusals.inc();
+        state.metrics.page_refusals.inc();
         let message = format!("{MAX_VIEWERS} pages are already open; close one of them");
         ApiError::new(StatusCode::SERVICE_UNAVAILABLE, message)
     })

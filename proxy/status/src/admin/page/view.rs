@@ -2,11 +2,13 @@
 
 use std::{net::SocketAddr, sync::atomic::Ordering};
 
-use proxy_base::metrics::{
-    Direction, JoinOutcome, Label as _, RecentStatus, RelayStatus, RequestOutcome, ShardMetrics,
-};
+use common::metrics::Label as _;
+use proxy_http::metrics::RelayStatus;
 use proxy_media::View;
-use proxy_routing::replicas::Member;
+use proxy_routing::{
+    metrics::{Direction, JoinOutcome, RecentStatus, RequestOutcome, ShardMetrics},
+    replicas::Member,
+};
 use router_core::{
     cluster::ReplicaState,
     shard::{ShardName, ShardState},
@@ -163,7 +165,7 @@ impl PageView {
             shards: shards.iter().map(row).collect(),
             members: view.iter().flat_map(|view| &view.members).map(MemberRow::new).collect(),
             media: state.media(),
-            relays: state.routing.metrics.relays.statuses(),
+            relays: state.http_metrics.relays.statuses(),
             certificates: (state.certificates)(),
             refused_reload: state.refused_reload.load().as_deref().cloned(),
         }

@@ -1,8 +1,8 @@
 //! Describes the effect of moving meetings to another shard: whether they keep their protection (password, lobby,
 //! moderation and roles), and how their participants rejoin.
 
-use proxy_base::prediction::Scenario;
 use proxy_meetings::shard_module::{Loss, Status};
+use proxy_routing::prediction::Scenario;
 use router_core::{room::RoomKey, shard::ShardName, shard_set::Shard};
 
 use super::Consequences;

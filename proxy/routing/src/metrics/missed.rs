@@ -2,32 +2,24 @@
 
 use std::time::Instant;
 
-use common::metrics as reg;
-use prometheus::Registry;
+use common::metrics::Counters;
+use proxy_base::log::LogThrottle;
 use router_core::{preference::Missed, shard::ShardName};
 
-use super::{Counters, PreferenceKind};
-use crate::log::LogThrottle;
+use super::labels::PreferenceKind;
 
-/// Counter and log throttle for missed placement preferences.
-pub struct MissedPreferences {
-    counts: Counters<PreferenceKind>,
-    throttle: LogThrottle,
+common::metrics! {
+    pub(crate) struct MissedPreferences {
+        /// Rooms that this replica could not place according to rooms.prefer, by unmet preference.
+        counts: Counters<PreferenceKind> = "roompin_preferences_missed_total" ["reason"],
+    } with {
+        throttle: LogThrottle,
+    }
 }
 
 impl MissedPreferences {
-    pub(super) fn new(to: &Registry) -> Self {
-        let counts = reg::counters(
-            to,
-            "roompin_preferences_missed_total",
-            "Rooms that this replica could not place according to rooms.prefer, by unmet preference.",
-            &["reason"],
-        );
-        Self { counts: Counters::new(|reason| counts.with_label_values(&[reason])), throttle: LogThrottle::default() }
-    }
-
     /// Records that a room was placed on `shard` because none of its preferred shards accepts rooms.
-    pub fn record(&self, missed: &Missed, shard: Option<&ShardName>) {
+    pub(crate) fn record(&self, missed: &Missed, shard: Option<&ShardName>) {
         self.counts.inc(match missed {
             Missed::Shard(_) => PreferenceKind::Shard,
             Missed::Release(_) => PreferenceKind::Release,

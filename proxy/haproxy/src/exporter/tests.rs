@@ -48,18 +48,13 @@ fn exposition() -> String {
     gauges("roompin_shard_queue", &["shard"], &[(&["a"], 3), (&["b"], 1)]);
     gauges("roompin_members", &["state"], &[(&["ready"], 2), (&["joining"], 1)]);
     gauges("process_start_time_seconds", &[], &[(&[], 100)]);
-    let mut text = Vec::new();
-    append(&mut text, &registry.gather(), &HaproxyNames::default(), 160.5);
-    String::from_utf8(text).unwrap()
+    encode(&registry.gather(), &HaproxyNames::default(), 160.5)
 }
 
 #[test]
 fn values_match_golden_file_and_types_match_names() {
     let exposition = exposition().replace(env!("CARGO_PKG_VERSION"), "VERSION");
-    assert_matches_golden_file(
-        &exposition,
-        &Path::new(env!("CARGO_MANIFEST_DIR")).join("src/metrics/haproxy/tests.txt"),
-    );
+    assert_matches_golden_file(&exposition, &Path::new(env!("CARGO_MANIFEST_DIR")).join("src/exporter/tests.txt"));
     for line in exposition.lines().filter_map(|line| line.strip_prefix("# TYPE ")) {
         let (name, kind) = line.split_once(' ').unwrap();
         assert_eq!(kind == "counter", name.ends_with("_total"), "{line}");

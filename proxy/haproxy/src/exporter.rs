@@ -23,16 +23,15 @@ const WEIGHT_SCALE: f64 = 100.0;
 
 const QUEUE_METRIC: &str = "roompin_shard_queue";
 
-/// Appends the HAProxy-named metrics to `text`. `now` is Unix time in seconds.
-pub(super) fn append(text: &mut Vec<u8>, families: &[MetricFamily], names: &HaproxyNames, now: f64) {
+/// Returns the HAProxy-named metrics in the Prometheus text format. `now` is Unix time in seconds.
+pub fn encode(families: &[MetricFamily], names: &HaproxyNames, now: f64) -> String {
     let mut exporter = Exporter { source: Gathered::new(families), out: String::new() };
     exporter.process(now);
     exporter.frontend(&names.frontend);
     exporter.backend(&names.backend);
     exporter.servers(&names.backend);
     exporter.table(&names.backend);
-
-    text.extend_from_slice(exporter.out.as_bytes());
+    exporter.out
 }
 
 /// Builds the exposition text from Roompin's metric families.

@@ -1,14 +1,15 @@
-use crate::fixtures;
+use common::metrics::{Label, encode};
 use router_core::registry::ShardInput;
 
 use super::*;
+use crate::fixtures;
 
 #[test]
 fn removed_shard_has_no_series() {
-    let (metrics, router) = (Metrics::new(), fixtures::router(fixtures::settings(), &["a", "b"], fixtures::NOW));
+    let (metrics, router) = (Metrics::default(), fixtures::router(fixtures::settings(), &["a", "b"], fixtures::NOW));
     let series_of_a = || {
         metrics.sample(&router);
-        let text = String::from_utf8(metrics.encode()).unwrap();
+        let text = encode(&metrics.registry().gather());
         text.lines().filter(|line| line.contains("=\"a\"")).map(str::to_owned).collect::<Vec<_>>()
     };
     assert!(series_of_a().len() > 10);

@@ -1,20 +1,19 @@
 //! The `roompin_relay_*` metrics, and the status of the servers in `tls.turn` and `tls.passthrough`.
-#![allow(unreachable_pub, reason = "`label!` declares public enums")]
 
 use std::{collections::HashMap, sync::Arc, time::Instant};
 
-use common::metrics as reg;
+use common::{
+    label,
+    metrics::{Counters, IntGauge, Registry},
+};
 use parking_lot::Mutex;
-use prometheus::{IntCounterVec, IntGauge, IntGaugeVec, Registry};
+use proxy_base::log::LogThrottle;
 use proxy_config::Config;
 use serde::Serialize;
 
-use super::{Counters, Label};
-use crate::{label, log::throttle::LogThrottle};
-
 label! {
     /// Result of connecting to the server of a relayed connection.
-    RelayResult {
+    enum RelayResult {
         /// The server accepted the connection.
         Opened = "opened",
         /// The server could not be reached.
@@ -24,7 +23,7 @@ label! {
 
 label! {
     /// Reason why a relayed connection ended.
-    RelayEnd {
+    pub(crate) enum RelayEnd {
         /// The client closed first.
         Client = "client",
         /// The server closed first.
@@ -40,7 +39,7 @@ label! {
 
 label! {
     /// Direction of relayed data.
-    RelayDirection {
+    pub(crate) enum RelayDirection {
         /// From the client to the server.
         ToServer = "to_server",
         /// From the server to the client.
@@ -50,26 +49,31 @@ label! {
 
 /// Metrics for TURN and TLS passthrough. Servers come from the configuration, so label cardinality is low.
 pub struct RelayMetrics {
-    open: IntGaugeVec,
-    connections: IntCounterVec,
-    closed: IntCounterVec,
-    bytes: IntCounterVec,
+    families: RelayFamilies,
     /// Every server that has been configured. A removed server keeps its series, because it may still have connections.
     servers: Mutex<HashMap<String, Arc<RelayCounters>>>,
     /// The servers of the active configuration, with their addresses.
     configured: Mutex<Vec<(Arc<RelayCounters>, String)>>,
 }
 
-/// The metrics of one server.
-pub struct RelayCounters {
-    pub name: String,
-    pub open: IntGauge,
-    pub closed: Counters<RelayEnd>,
-    pub bytes: Counters<RelayDirection>,
-    connections: Counters<RelayResult>,
-    /// Error of the latest connection attempt, if it failed.
-    error: Mutex<Option<String>>,
-    failure_log: LogThrottle,
+common::metrics! {
+    /// The metrics of one server.
+    pub(crate) struct RelayCounters in RelayFamilies {
+        /// Open relayed connections.
+        pub(crate) open: IntGauge = "roompin_relay_connections_open" ["server"],
+        /// Attempts to relay a connection, by result: opened or connect_failed.
+        connections: Counters<RelayResult> = "roompin_relay_connections_total" ["server", "result"],
+        /// Relayed connections that have ended, by reason: client or server (the side that closed first), idle, drain
+        /// or error.
+        pub(crate) closed: Counters<RelayEnd> = "roompin_relay_closed_total" ["server", "reason"],
+        /// Bytes relayed, by direction: to_server or to_client.
+        pub(crate) bytes: Counters<RelayDirection> = "roompin_relay_bytes_total" ["server", "direction"],
+    } with {
+        pub(crate) name: String,
+        /// Error of the latest connection attempt, if it failed.
+        error: Mutex<Option<String>>,
+        failure_log: LogThrottle,
+    }
 }
 
 /// Status of one server, for the admin API and the status page.
@@ -86,31 +90,8 @@ pub struct RelayStatus {
 }
 
 impl RelayMetrics {
-    pub(super) fn new(to: &Registry) -> Self {
-        Self {
-            open: reg::gauges(to, "roompin_relay_connections_open", "Open relayed connections.", &["server"]),
-            connections: reg::counters(
-                to,
-                "roompin_relay_connections_total",
-                "Attempts to relay a connection, by result: opened or connect_failed.",
-                &["server", "result"],
-            ),
-            closed: reg::counters(
-                to,
-                "roompin_relay_closed_total",
-                "Relayed connections that have ended, by reason: client or server (the side that closed first), idle, \
-                 drain or error.",
-                &["server", "reason"],
-            ),
-            bytes: reg::counters(
-                to,
-                "roompin_relay_bytes_total",
-                "Bytes relayed, by direction: to_server or to_client.",
-                &["server", "direction"],
-            ),
-            servers: Mutex::default(),
-            configured: Mutex::default(),
-        }
+    pub(super) fn register(registry: &Registry) -> Self {
+        Self { families: RelayFamilies::register(registry), servers: Mutex::default(), configured: Mutex::default() }
     }
 
     /// Creates the series of the configured servers, and selects the servers that [`Self::statuses`] reports.
@@ -129,16 +110,8 @@ impl RelayMetrics {
     }
 
     /// Returns the metrics of a server.
-    pub fn server(&self, name: &str) -> Arc<RelayCounters> {
-        let create = || RelayCounters {
-            name: name.to_owned(),
-            open: self.open.with_label_values(&[name]),
-            closed: Counters::new(|reason| self.closed.with_label_values(&[name, reason])),
-            bytes: Counters::new(|direction| self.bytes.with_label_values(&[name, direction])),
-            connections: Counters::new(|result| self.connections.with_label_values(&[name, result])),
-            error: Mutex::default(),
-            failure_log: LogThrottle::default(),
-        };
+    pub(crate) fn server(&self, name: &str) -> Arc<RelayCounters> {
+        let create = || RelayCounters { name: name.to_owned(), ..self.families.get(&[name]) };
         Arc::clone(self.servers.lock().entry(name.to_owned()).or_insert_with(|| Arc::new(create())))
     }
 
@@ -160,14 +133,14 @@ impl RelayMetrics {
 
 impl RelayCounters {
     /// Counts a connection that the server has accepted.
-    pub fn record_open(&self) {
+    pub(crate) fn record_open(&self) {
         *self.error.lock() = None;
         self.open.inc();
         self.connections.inc(RelayResult::Opened);
     }
 
     /// Counts a failure to reach the server. If a log message is due, returns the number of failures since the last one.
-    pub fn record_failure(&self, error: &str) -> Option<u64> {
+    pub(crate) fn record_failure(&self, error: &str) -> Option<u64> {
         *self.error.lock() = Some(error.to_owned());
         self.connections.inc(RelayResult::ConnectFailed);
         self.failure_log.due(Instant::now())
