@@ -82,7 +82,7 @@ impl Tasks {
     }
 
     /// The number of panics in supervised tasks since the process started.
-    pub(crate) fn panics(&self) -> u64 {
+    pub fn panics(&self) -> u64 {
         self.state().panics
     }
 
