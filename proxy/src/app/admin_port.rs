@@ -64,6 +64,7 @@ mod tests {
     use std::sync::Arc;
 
     use proxy_base::readiness::Readiness;
+    use proxy_http::metrics::HttpMetrics;
     use proxy_routing::fixtures;
     use proxy_status::admin::AdminParts;
     use tokio::{
@@ -79,8 +80,9 @@ mod tests {
         let routing = Arc::new(fixtures::routing(&[]));
         let updates = fixtures::updates(&routing);
         let modules = proxy_meetings::shard_module::Modules::new(&routing);
-        let state =
-            AdminState::from(AdminParts { routing, modules, updates, readiness: Readiness::new([]), token: None });
+        let http_metrics = Arc::new(HttpMetrics::register(routing.metrics.registry()));
+        let readiness = Readiness::new([]);
+        let state = AdminState::from(AdminParts { routing, http_metrics, modules, updates, readiness, token: None });
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let address = listener.local_addr().unwrap();
         let mut port = AdminPort::new(listener, state);

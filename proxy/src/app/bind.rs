@@ -22,8 +22,7 @@ use router_core::{
 };
 use tokio::net::TcpListener;
 
-use super::Start;
-use super::metrics::LifecycleMetrics;
+use super::{Start, metrics::LifecycleMetrics};
 use crate::upgrade::{hand_over::Snapshots, socket::UpgradeSocket, takeover::Takeover, wire::Role};
 
 /// Time for which restored pins are kept while their shard has not been discovered yet.

@@ -30,10 +30,10 @@ use std::{
 use arc_swap::{ArcSwap, ArcSwapOption};
 use axum::{
     Router as Routes,
-    extract::{DefaultBodyLimit, Request, State},
-    http::{StatusCode, header},
+    extract::{DefaultBodyLimit, Request},
+    http::StatusCode,
     middleware::{self, Next},
-    response::{IntoResponse, Response},
+    response::Response,
     routing::{get, post, put},
 };
 use parking_lot::Mutex;

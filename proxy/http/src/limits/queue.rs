@@ -170,7 +170,7 @@ mod tests {
 
     impl Drop for TestQueues {
         fn drop(&mut self) {
-            assert!(std::thread::panicking() || self.1.places.get() == 0, "all permits must have been released");
+            assert!(std::thread::panicking() || self.1.connections.get() == 0, "all permits must have been released");
         }
     }
 
