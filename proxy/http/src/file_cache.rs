@@ -16,11 +16,10 @@ use std::{
 use bytes::Bytes;
 use dashmap::DashMap;
 use moka::sync::Cache;
-use proxy_base::metrics::Budget;
 
 pub(crate) use self::policy::{ANONYMOUS_FIELDS, Identity, Key, is_application_file, page_of, refers_to};
 use self::policy::{LIFETIME, MAX_FILE_BYTES, generation};
-use crate::limits::Budgets;
+use crate::{limits::Budgets, metrics::Budget};
 
 /// Time after its last request for which a script's version is remembered.
 const VERSION_MEMORY: Duration = Duration::from_secs(7 * 24 * 3600);
