@@ -216,6 +216,7 @@ lint: build-tools lint-other ## Check formatting, Clippy lints, API docs, depend
 reference: ## Regenerate the generated pages in docs/reference, and the configuration's JSON Schema
 	ROOMPIN_WRITE_EXPECTED=1 $(CARGO) test --package repository-checks fields::
 	ROOMPIN_WRITE_EXPECTED=1 $(CARGO) test --workspace --test proxy --test controller -- reference::
+	ROOMPIN_WRITE_EXPECTED=1 $(CARGO) test --package proxy-api tables_are_current
 
 manual: manual-tools ## Build the manual as a site in target/manual, and check its links
 	.ci/packaging/site/build

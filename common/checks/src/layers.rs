@@ -23,7 +23,7 @@ const PROGRAMS: [(&str, Layers); 2] = [
             &["haproxy", "http", "media"],
             &["routing"],
             &["base"],
-            &["config"],
+            &["api", "config"],
         ],
     ),
     ("controller", &[&["kubernetes", "machines"], &["rest"], &["objects"], &["import", "plan"], &["api"]]),

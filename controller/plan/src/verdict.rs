@@ -2,59 +2,24 @@
 
 use std::{cmp::Reverse, collections::BTreeSet};
 
-use controller_api::ShardState;
+use proxy_api::{
+    shards::{MeetingCheck, ShardState, ShardView},
+    status::{FindingView, Severity},
+};
 use serde::Deserialize;
 
 /// Kinds of finding that mean that no meeting can start on any shard.
 const OUTAGES: [&str; 2] = ["no_shard", "no_meeting"];
 
 /// One proxy's view of the installation.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Deserialize)]
 pub struct ProxyView {
     /// The shards, from `GET /v1/shards`.
     #[serde(default)]
-    pub shards: Vec<RoutedShard>,
+    pub shards: Vec<ShardView>,
     /// The findings, from `GET /v1/status`.
     #[serde(default)]
-    pub findings: Vec<Finding>,
-}
-
-/// A shard as one proxy routes to it. The admin API describes the fields.
-#[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
-pub struct RoutedShard {
-    name: String,
-    state: ShardState,
-    why: String,
-    discovery: ShardState,
-    operator: Option<ShardState>,
-    weight: u32,
-    present: Option<bool>,
-    /// `None` if the check is off.
-    meeting_check: Option<MeetingCheck>,
-    stricter_shard: Option<String>,
-}
-
-#[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
-#[serde(tag = "result", rename_all = "lowercase")]
-enum MeetingCheck {
-    Passed,
-    Failed {
-        fault: String,
-    },
-    #[serde(other)]
-    Pending,
-}
-
-/// A problem that a proxy has detected.
-#[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
-pub struct Finding {
-    severity: String,
-    kind: String,
-    subjects: Vec<String>,
-    cause: String,
-    /// Whether the proxy only repeats another one, which may be out of service.
-    #[serde(default)]
-    remote: bool,
+    pub findings: Vec<FindingView>,
 }
 
 /// Whether the proxies send new rooms to a shard.
@@ -121,18 +86,18 @@ impl ProxyViews {
     /// Describes each critical finding once, however many proxies report it.
     #[must_use]
     pub fn critical_findings(&self) -> BTreeSet<String> {
-        let mut findings: Vec<&Finding> = Vec::new();
+        let mut findings: Vec<&FindingView> = Vec::new();
 
         // A proxy that has noticed the same problem on more shards covers the reports of the others.
         let mut reports: Vec<_> = self.critical().collect();
         reports.sort_by_key(|report| Reverse(report.subjects.len()));
         for report in reports {
-            if !findings.iter().any(|finding| finding.covers(report)) {
+            if !findings.iter().any(|finding| covers(finding, report)) {
                 findings.push(report);
             }
         }
 
-        findings.into_iter().map(Finding::describe).collect()
+        findings.into_iter().map(describe).collect()
     }
 
     /// Returns whether a proxy reports that no meeting can start.
@@ -141,24 +106,18 @@ impl ProxyViews {
         self.critical().any(|finding| OUTAGES.contains(&finding.kind.as_str()))
     }
 
-    fn critical(&self) -> impl Iterator<Item = &Finding> {
+    fn critical(&self) -> impl Iterator<Item = &FindingView> {
         let findings = self.views.iter().flat_map(|view| &view.findings);
-        findings.filter(|finding| finding.severity == "critical" && !finding.remote)
+        findings.filter(|finding| finding.severity == Severity::Critical && !finding.remote)
     }
 }
 
-impl Finding {
-    fn covers(&self, other: &Self) -> bool {
-        self.kind == other.kind && other.subjects.iter().all(|subject| self.subjects.contains(subject))
-    }
+fn covers(finding: &FindingView, other: &FindingView) -> bool {
+    finding.kind == other.kind && other.subjects.iter().all(|subject| finding.subjects.contains(subject))
+}
 
-    fn describe(&self) -> String {
-        if self.subjects.is_empty() {
-            self.cause.clone()
-        } else {
-            format!("{}: {}", self.subjects.join(", "), self.cause)
-        }
-    }
+fn describe(FindingView { subjects, cause, .. }: &FindingView) -> String {
+    if subjects.is_empty() { cause.clone() } else { format!("{}: {cause}", subjects.join(", ")) }
 }
 
 impl ProxyView {
@@ -168,7 +127,7 @@ impl ProxyView {
             return Verdict::Unconfirmed("a proxy has not discovered it".to_owned());
         };
 
-        if shard.operator.is_some() || shard.weight == 0 {
+        if shard.operator.is_some() || shard.weight == Some(0) {
             return Verdict::Refused(format!("an operator has withdrawn it; see 'ctl ready {name}' and 'ctl weight'"));
         }
 
@@ -195,7 +154,7 @@ impl ProxyView {
         match shard.state {
             ShardState::Draining if awaits_old_shards => Verdict::Accepted,
             ShardState::Down if shard.discovery != ShardState::Down => Verdict::Refused(shard.why.clone()),
-            ShardState::Down | ShardState::Draining => Verdict::Unconfirmed(shard.why.clone()),
+            ShardState::Down | ShardState::Draining | ShardState::Unknown(_) => Verdict::Unconfirmed(shard.why.clone()),
             ShardState::Ready if shard.meeting_check == Some(MeetingCheck::Pending) => {
                 Verdict::Unconfirmed("the meeting check has no result yet".to_owned())
             }

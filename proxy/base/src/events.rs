@@ -10,11 +10,11 @@ use std::{
 };
 
 use parking_lot::{Mutex, MutexGuard};
+pub use proxy_api::events::{Category, Event, Severity};
 use router_core::{
     registry::ShardEvent,
     shard::{ShardName, ShardState},
 };
-use serde::Serialize;
 
 use crate::clock::Clock;
 
@@ -25,53 +25,6 @@ const MAX_EVENTS: usize = 256;
 const MAX_PAIRS: usize = 64;
 /// Maximum length of an event's text in characters. The text can include untrusted reasons from shard agents.
 const MAX_TEXT_CHARS: usize = 300;
-
-/// Severity of an event.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
-#[serde(rename_all = "lowercase")]
-pub enum Severity {
-    /// A component has recovered.
-    Good,
-    /// Informational.
-    Info,
-    /// Participants had to rejoin, or may have to.
-    Warn,
-    /// A component is out of service.
-    Bad,
-}
-
-/// Category of an event.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
-#[serde(rename_all = "lowercase")]
-pub enum Category {
-    /// A shard and its state.
-    Shard,
-    /// An operator action.
-    Order,
-    /// Rooms that moved.
-    Move,
-    /// Rooms that were split across two shards.
-    Heal,
-    /// Another replica.
-    Member,
-    /// This process.
-    Proxy,
-}
-
-/// A recorded event.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
-pub struct Event {
-    /// The event's time in milliseconds, or the previous ID plus one if that is greater. IDs therefore increase across
-    /// restarts, and a polling client misses no event.
-    pub id: u64,
-    /// Unix time in milliseconds.
-    pub(crate) at_ms: u64,
-    pub(crate) about: Category,
-    pub(crate) weight: Severity,
-    /// The shard that the event concerns, if any.
-    pub(crate) shard: Option<ShardName>,
-    pub(crate) text: String,
-}
 
 /// The event log. Clones refer to the same log.
 #[derive(Clone)]
@@ -107,7 +60,7 @@ impl Events {
     /// Records an event.
     pub fn record(&self, category: Category, severity: Severity, shard: Option<&ShardName>, text: impl Into<String>) {
         let at_ms = self.clock.now().0;
-        self.ring().push(at_ms, category, severity, shard.cloned(), text.into());
+        self.ring().push(at_ms, category, severity, shard.map(ShardName::to_string), text.into());
     }
 
     /// Records an event for each shard change.
@@ -184,7 +137,7 @@ impl Events {
 }
 
 impl Ring {
-    fn push(&mut self, at_ms: u64, category: Category, severity: Severity, shard: Option<ShardName>, text: String) {
+    fn push(&mut self, at_ms: u64, category: Category, severity: Severity, shard: Option<String>, text: String) {
         self.last = at_ms.max(self.last + 1);
         if self.events.len() == MAX_EVENTS {
             self.events.pop_front();

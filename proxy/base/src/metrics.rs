@@ -42,7 +42,7 @@ pub use self::{
         CloseReason, Direction, FrontRefusal, Handshake, HaproxyRefusal, HaproxyUpdateOutcome, JoinOutcome, Label,
         PreferenceKind, ProbeResult, RequestOutcome, Success, TunnelOutcome,
     },
-    relays::{RelayCounters, RelayDirection, RelayEnd, RelayStatus},
+    relays::{RelayCounters, RelayDirection, RelayEnd},
     shard::{CheckFailure, Counters, RecentStatus, ShardMetrics},
 };
 use self::{

@@ -21,9 +21,10 @@ mod table;
 mod task;
 mod wire;
 
-use std::{net::SocketAddr, sync::Arc, time::Duration};
+use std::{sync::Arc, time::Duration};
 
 use dashmap::DashMap;
+use proxy_api::haproxy::{PeerState, PeeringView};
 use proxy_base::clock::Clock;
 use proxy_config::{Haproxy, HaproxyKey};
 use proxy_routing::{moves::Moves, replicas::ClusterHandle, routing::PinListener};
@@ -34,7 +35,6 @@ use router_core::{
     shard::ShardName,
     time::Timestamp,
 };
-use serde::Serialize;
 use tokio::{
     net::TcpListener,
     sync::{mpsc, watch},
@@ -67,66 +67,19 @@ struct RoomUse {
     shard: ShardName,
 }
 
-/// Peering status of this replica, as shown to operators.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
-pub struct View {
-    /// Name of this replica in HAProxy's `peers` section.
-    pub(crate) name: String,
-    /// Name of the shared stick table.
-    pub(crate) table: String,
-    /// Whether a full resync from at least one HAProxy has completed.
-    pub(crate) learned: bool,
-    /// Number of rooms known from the stick table.
-    pub(crate) rooms: usize,
-    pub(crate) peers: Vec<PeerView>,
-    /// The reasons why switching traffic to this replica now could move or split rooms.
-    pub obstacles: Vec<String>,
-}
-
-/// Status of one HAProxy peer.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
-pub(crate) struct PeerView {
-    pub(crate) name: String,
-    pub(crate) state: PeerState,
-    /// Remote address of the connection.
-    pub(crate) address: Option<SocketAddr>,
-    /// Whether this replica opened the connection, rather than HAProxy.
-    pub(crate) dialled: bool,
-    /// Time of the last state change, in Unix milliseconds.
-    pub(crate) since_ms: u64,
-    /// Number of entries received on this connection.
-    pub(crate) heard: u64,
-    /// Number of entries sent on this connection.
-    pub(crate) told: u64,
-    /// Most recent error, if any.
-    pub(crate) problem: Option<String>,
-}
-
-/// Synchronisation state of an HAProxy peer.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
-#[serde(rename_all = "lowercase")]
-pub(crate) enum PeerState {
-    /// Not connected.
-    Away,
-    /// Connected, and the initial resync is in progress.
-    Learning,
-    /// The resync is complete, and updates arrive as they happen.
-    Joined,
-}
-
 /// Cloneable handle to the HAProxy peering task.
 #[derive(Clone)]
 pub struct HaproxyHandle {
     key_format: HaproxyKey,
     known: Arc<DashMap<RoomKey, ()>>,
     uses: mpsc::Sender<RoomUse>,
-    view: watch::Receiver<Arc<View>>,
+    view: watch::Receiver<Arc<PeeringView>>,
     peering_metrics: Arc<PeeringMetrics>,
 }
 
 impl HaproxyHandle {
     /// Returns the peering status, which is at most one second old.
-    pub fn view(&self) -> Arc<View> {
+    pub fn view(&self) -> Arc<PeeringView> {
         Arc::clone(&self.view.borrow())
     }
 
@@ -167,7 +120,7 @@ pub fn start(parts: HaproxyParts, listener: TcpListener) -> HaproxyHandle {
     HaproxyHandle { key_format, known, uses, view, peering_metrics }
 }
 
-/// Converts a timestamp to Unix milliseconds for a [`View`].
+/// Converts a timestamp to Unix milliseconds for a [`PeeringView`].
 fn unix_millis(at: Timestamp) -> u64 {
     at.0
 }

@@ -10,6 +10,7 @@ use std::{
 };
 
 use dashmap::DashMap;
+use proxy_api::haproxy::{PeerState, PeerView, PeeringView};
 use proxy_base::liveness::TASKS;
 use proxy_routing::moves::Cause;
 use router_core::room::RoomKey;
@@ -21,7 +22,7 @@ use tokio::{
 
 use self::peer::Peer;
 use super::{
-    HaproxyParts, PeerState, PeerView, RoomUse, View,
+    HaproxyParts, RoomUse,
     link::{Command, Report, Up},
     servers::Servers,
     session::{Event, ResyncResult, Server, SharedDefinition, UpdateIn},
@@ -45,7 +46,7 @@ struct Task {
     links: Vec<Peer>,
     peers: BTreeMap<String, PeerView>,
     connected: watch::Sender<BTreeSet<String>>,
-    view: watch::Sender<Arc<View>>,
+    view: watch::Sender<Arc<PeeringView>>,
     learned: bool,
     logged_servers: HashSet<Server>,
     unusable: usize,
@@ -57,7 +58,7 @@ pub(super) fn start(
     listener: TcpListener,
     known: Arc<DashMap<RoomKey, ()>>,
     uses: mpsc::Receiver<RoomUse>,
-) -> watch::Receiver<Arc<View>> {
+) -> watch::Receiver<Arc<PeeringView>> {
     let config = parts.config.clone();
     let table = PeerTable::new(PeerTableConfig {
         router: Arc::clone(&parts.router),
@@ -208,7 +209,7 @@ impl Task {
 
         if let Some(view) = self.peers.get_mut(&peer) {
             view.state = PeerState::Learning;
-            view.address = Some(address);
+            view.address = Some(address.to_string());
             view.dialled = dialled;
             view.since_ms = unix_millis(self.parts.clock.now());
             view.heard = 0;
@@ -373,15 +374,15 @@ impl Task {
     fn publish_status(&mut self) {
         let obstacles = self.obstacles();
         let metrics = &self.parts.peering_metrics;
-        metrics.set_status(self.table.len(), self.learned, &self.peers.values().map(|peer| peer.state));
+        metrics.set_status(self.table.len(), self.learned, &self.peers.values().map(|peer| peer.state.clone()));
 
-        let view = View {
+        let view = PeeringView {
             name: self.parts.config.name.clone(),
             table: self.parts.config.table.clone(),
             learned: self.learned,
             rooms: self.table.len(),
             peers: self.peers.values().cloned().collect(),
-            obstacles,
+            obstacles: Some(obstacles),
         };
         self.view.send_replace(Arc::new(view));
     }
@@ -393,7 +394,9 @@ impl Task {
                 "The peer {name} is not connected, so its new rooms are unknown. If you have stopped it permanently, \
                  remove it from haproxy.peers and restart this replica."
             )),
-            PeerState::Learning => Some(format!("The peer {name} has not sent its complete table yet.")),
+            PeerState::Learning | PeerState::Unknown(_) => {
+                Some(format!("The peer {name} has not sent its complete table yet."))
+            }
             PeerState::Joined => None,
         };
 

@@ -83,9 +83,10 @@ impl Sources {
     pub(super) async fn changed(&mut self, flows: &SharedFlows, metrics: &MediaMetrics) {
         let Some((number, candidates)) = self.inbox.recv().await else { return std::future::pending().await };
 
-        let busy: Option<BTreeSet<_>> = metrics
-            .view()
-            .map(|view| view.bridges.into_iter().filter(|bridge| bridge.open > 0).map(|bridge| bridge.name).collect());
+        let busy: Option<BTreeSet<_>> = metrics.view().map(|view| {
+            let busy = view.bridges.into_iter().filter(|bridge| bridge.open > 0);
+            busy.filter_map(|bridge| BridgeName::try_from(bridge.name).ok()).collect()
+        });
         // `busy` is `None` until the first sweep has counted the restored flows. Until then, assume that every bridge
         // has open flows.
         let has_open_flows = |name: &BridgeName| busy.as_ref().is_none_or(|busy| busy.contains(name));

@@ -24,7 +24,7 @@ use tokio::{
     time::{MissedTickBehavior, sleep},
 };
 
-pub use self::metrics::{MediaMetrics, View};
+pub use self::metrics::{MediaMetrics, refused_packets};
 use self::{
     bridges::{Sources, source_names},
     relay::{Relay, Threads},

@@ -1,17 +1,21 @@
 //! The media router's `roompin_media_*` metrics, and the same data for the admin API.
 
-use std::{collections::BTreeMap, net::SocketAddr, sync::Arc};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    net::SocketAddr,
+    sync::Arc,
+};
 
 use arc_swap::ArcSwapOption;
 use common::metrics::{counter, counters, gauge, gauges};
 use prometheus::{IntCounter, IntCounterVec, IntGauge, IntGaugeVec, Registry};
+use proxy_api::media::{BridgeView, MediaView};
 use proxy_base::{
     label,
     metrics::{Counters, Label, as_gauge},
 };
 use proxy_config::Media;
 use router_core::media::{BridgeName, Bridges, Census, Dropped, End};
-use serde::Serialize;
 
 const STATES: [&str; 3] = ["asking", "open", "resting"];
 const DIRECTIONS: [&str; 2] = ["to_bridge", "to_client"];
@@ -56,32 +60,10 @@ impl From<Dropped> for DropReason {
     }
 }
 
-/// State of the media router at its last sweep.
-#[derive(Clone, Debug, Serialize)]
-pub struct View {
-    listen: SocketAddr,
-    max_flows: usize,
-    pub bridges: Vec<BridgeView>,
-    dropped: BTreeMap<&'static str, u64>,
-}
-
-impl View {
-    /// Returns the number of packets that were dropped because a new flow was refused.
-    pub fn refused(&self) -> u64 {
-        let reasons = [DropReason::Full, DropReason::AskingFull, DropReason::NoPort];
-        reasons.iter().filter_map(|reason| self.dropped.get(reason.as_str())).sum()
-    }
-}
-
-#[derive(Clone, Debug, Serialize)]
-pub struct BridgeView {
-    pub name: BridgeName,
-    address: SocketAddr,
-    asking: usize,
-    pub open: usize,
-    resting: usize,
-    pub bytes_to_bridge: u64,
-    pub bytes_to_clients: u64,
+/// Returns the number of packets that were dropped because a new flow was refused.
+pub fn refused_packets(view: &MediaView) -> u64 {
+    let reasons = [DropReason::Full, DropReason::AskingFull, DropReason::NoPort];
+    reasons.iter().filter_map(|reason| view.dropped.get(reason.as_str())).sum()
 }
 
 pub struct MediaMetrics {
@@ -92,7 +74,7 @@ pub struct MediaMetrics {
     ended: IntCounterVec,
     packets: IntCounterVec,
     bytes: IntCounterVec,
-    view: ArcSwapOption<View>,
+    view: ArcSwapOption<MediaView>,
 }
 
 impl MediaMetrics {
@@ -128,7 +110,7 @@ impl MediaMetrics {
     }
 
     /// Returns the latest state, or `None` until the router has started.
-    pub fn view(&self) -> Option<View> {
+    pub fn view(&self) -> Option<MediaView> {
         self.view.load().as_deref().cloned()
     }
 
@@ -141,14 +123,14 @@ impl MediaMetrics {
                 known.get_key_value(name).map(|(name, at)| self.record_bridge(name, *at, census))
             })
             .collect();
-        let dropped = DropReason::ALL.iter().map(|&reason| (reason.as_str(), self.drops.get(reason).get())).collect();
-        let view = View { listen: config.listen, max_flows: config.bounds.flows, bridges, dropped };
+        let dropped =
+            DropReason::ALL.iter().map(|&reason| (reason.as_str().into(), self.drops.get(reason).get())).collect();
+        let view = MediaView { listen: config.listen.to_string(), max_flows: config.bounds.flows, bridges, dropped };
         let before = self.view.swap(Some(Arc::new(view)));
 
-        let is_known =
-            |name: &BridgeName| known.get_key_value(name).is_some_and(|(known, _)| known.as_str() == name.as_str());
-        for gone in before.iter().flat_map(|view| &view.bridges).filter(|bridge| !is_known(&bridge.name)) {
-            self.remove_bridge(gone.name.as_str());
+        let names: BTreeSet<_> = known.keys().map(BridgeName::as_str).collect();
+        for gone in before.iter().flat_map(|view| &view.bridges).filter(|bridge| !names.contains(&*bridge.name)) {
+            self.remove_bridge(&gone.name);
         }
     }
 
@@ -172,7 +154,15 @@ impl MediaMetrics {
             bytes.get()
         });
 
-        BridgeView { name: name.clone(), address, asking, open, resting, bytes_to_bridge, bytes_to_clients }
+        BridgeView {
+            name: bridge.into(),
+            address: address.to_string(),
+            asking,
+            open,
+            resting,
+            bytes_to_bridge,
+            bytes_to_clients,
+        }
     }
 
     /// Removes a bridge's time series. Autoscaling replaces bridges often, so the series would otherwise accumulate.

@@ -25,6 +25,7 @@ use std::{
 
 use arc_swap::ArcSwap;
 use parking_lot::Mutex;
+use proxy_api::members::LaneBytes;
 use router_core::{
     cluster::{Node, ReplicaState},
     pin::Pin,
@@ -34,7 +35,6 @@ use router_core::{
     router::{Decision, Refusal},
     shard::ShardName,
 };
-use serde::Serialize;
 use tokio::sync::{mpsc, oneshot, watch};
 
 use crate::replicas::{
@@ -97,13 +97,6 @@ pub struct Link {
     pub waiting: LaneBytes,
     /// Age of the oldest queued urgent message, which is the delay with which this replica's placements reach the peer.
     pub lag: Duration,
-}
-
-/// Byte counts for a link's two send queues, the urgent lane and the bulk lane.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
-pub struct LaneBytes {
-    pub urgent: usize,
-    pub bulk: usize,
 }
 
 /// This replica's view of the cluster.

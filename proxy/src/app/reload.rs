@@ -6,6 +6,7 @@ use std::{collections::BTreeSet, path::PathBuf, sync::Arc, time::Duration};
 
 use proxy_acme as acme;
 use proxy_acme::Acme;
+use proxy_api::reload::RefusedReload;
 use proxy_base::{
     events::{Category, Severity},
     liveness::TASKS,
@@ -22,7 +23,7 @@ use proxy_routing::{
         updates::{ShardUpdates, registry_settings},
     },
 };
-use proxy_status::admin::{AdminState, RefusedReload};
+use proxy_status::admin::AdminState;
 
 const MODULE_REMOVED: &str = "shard_module is removed: new meetings wait for up to two minutes after the last replica has \
     stopped polling, unless you delete the module's key file on each shard";

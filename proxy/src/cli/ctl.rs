@@ -1,6 +1,4 @@
 //! `roompin-proxy ctl` and `reload`: command-line clients for the admin port.
-//!
-//! Responses are read as untyped JSON, so a field that another proxy version lacks is omitted and causes no error.
 
 mod args;
 mod client;

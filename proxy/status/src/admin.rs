@@ -36,10 +36,11 @@ use axum::{
     routing::{get, post, put},
 };
 use parking_lot::Mutex;
+use proxy_api::{media::MediaView, reload::RefusedReload};
 use proxy_base::{liveness::TASKS, metrics, readiness::Readiness};
 use proxy_config::Config;
 use proxy_haproxy::HaproxyHandle;
-use proxy_media::{MediaMetrics, View};
+use proxy_media::MediaMetrics;
 use proxy_meetings::{meeting_check::MeetingCheck, shard_module::Modules};
 use proxy_routing::{
     routing::Routing,
@@ -51,10 +52,7 @@ use tokio::{
     sync::{Semaphore, mpsc},
 };
 
-pub use self::api::{
-    explain::path_of,
-    reload::{RefusedReload, ReloadRequest},
-};
+pub use self::api::{explain::path_of, reload::ReloadRequest};
 use self::{
     api::ApiError,
     auth::Token,
@@ -217,7 +215,7 @@ impl AdminState {
         }
     }
 
-    fn media(&self) -> Option<View> {
+    fn media(&self) -> Option<MediaView> {
         self.media.as_ref()?.view()
     }
 

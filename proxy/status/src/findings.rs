@@ -18,99 +18,60 @@ mod site;
 mod survival;
 
 use std::{
-    borrow::Cow,
     collections::{BTreeMap, HashMap, HashSet},
     time::{Duration, Instant},
 };
 
 use common::manual;
+use proxy_api::status::{FindingView, Severity, Survival};
 use proxy_base::prediction::Reason;
 use router_core::{shard::ShardState, time::Timestamp};
-use serde::{Deserialize, Serialize};
 
 pub use self::facts::CertificateRow;
 pub(crate) use self::{
     facts::{Facts, ProcessFacts, ReplicaFacts, Settings, ShardFacts},
-    forecast::Forecast,
+    forecast::forecast,
     incidents::{Incident, Losses},
     site::ReplicaStatus,
     survival::is_destination,
 };
-use self::{gaps::Gap, incidents::Incidents, returns::Sessions, survival::Survival};
+use self::{gaps::Gap, incidents::Incidents, returns::Sessions};
 
 /// Maximum number of names that a message lists. Further names are only counted.
 const MAX_NAMES: usize = 5;
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-#[serde(rename_all = "lowercase")]
-pub(crate) enum Severity {
-    /// People cannot meet, or their meetings are split or less private than intended.
-    Critical,
-    /// Meetings work, but something needs attention.
-    Warning,
-    /// The condition is not checked, is deliberate, or may still resolve by itself.
-    Info,
+/// Lets a rule write `Warning.finding(kind, cause, cure)`.
+trait SeverityExt {
+    fn finding(&self, kind: &'static str, cause: impl Into<String>, cure: impl Into<String>) -> Finding;
 }
 
-impl Severity {
-    pub(crate) fn as_str(self) -> &'static str {
-        match self {
-            Self::Critical => "critical",
-            Self::Warning => "warning",
-            Self::Info => "info",
-        }
-    }
-
-    fn finding(self, kind: &'static str, cause: impl Into<String>, cure: impl Into<String>) -> Finding {
-        Finding {
-            severity: self,
+impl SeverityExt for Severity {
+    fn finding(&self, kind: &'static str, cause: impl Into<String>, cure: impl Into<String>) -> Finding {
+        let view = FindingView {
+            severity: self.clone(),
             kind: kind.into(),
-            subjects: Vec::new(),
             cause: cause.into(),
             cure: manual::with_urls(&cure.into()),
             link: manual::with_urls(&format!("docs/reference/findings.md#{kind}")),
-            pending: false,
-            replicas: Vec::new(),
-            remote: false,
-            is_shard_fault: false,
-            is_tentative: false,
-            is_note: false,
-            gap: None,
-            delay: Duration::ZERO,
-        }
+            ..FindingView::default()
+        };
+        Finding { view, ..Finding::default() }
     }
 }
 
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+/// A finding, with the details that only its evaluation needs.
+#[derive(Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Finding {
-    pub(crate) severity: Severity,
-    pub(crate) kind: Cow<'static, str>,
-    /// The shards, replicas or other things that the finding applies to.
-    pub(crate) subjects: Vec<String>,
-    pub(crate) cause: String,
-    pub(crate) cure: String,
-    /// The URL of the kind's explanation.
-    pub(crate) link: String,
-    /// Whether the severity will rise if the cause persists.
-    pending: bool,
-    /// The replicas that report the finding. It is empty if all of them do.
-    pub(crate) replicas: Vec<String>,
-    /// Whether only other replicas report the finding.
-    remote: bool,
+    pub(crate) view: FindingView,
     /// Whether it is a fault that keeps rooms from one shard, and that is therefore only a warning if others take them.
-    #[serde(skip)]
     pub(crate) is_shard_fault: bool,
     /// Grace period in which the cause is expected, as during a rolling upgrade. Until it ends, the severity is `Info`.
-    #[serde(skip)]
     delay: Duration,
     /// Whether the finding is hidden during `delay` instead of being shown as `Info`, because it may be a false alarm.
-    #[serde(skip)]
     is_tentative: bool,
-    /// Whether it belongs in [`Verdict::notes`].
-    #[serde(skip)]
+    /// Whether it belongs in [`Evaluation::notes`].
     is_note: bool,
     /// What a meeting lacks to survive because of this finding, unless its severity is `Info`.
-    #[serde(skip)]
     gap: Option<Gap>,
 }
 
@@ -119,8 +80,14 @@ impl Finding {
         Self { is_shard_fault: true, ..Severity::Critical.finding(kind, cause, cure) }
     }
 
-    fn about(self, subject: &(impl ToString + ?Sized)) -> Self {
-        Self { subjects: vec![subject.to_string()], ..self }
+    fn about(mut self, subject: &(impl ToString + ?Sized)) -> Self {
+        self.view.subjects = vec![subject.to_string()];
+        self
+    }
+
+    fn with_severity(mut self, severity: Severity) -> Self {
+        self.view.severity = severity;
+        self
     }
 
     fn causing(self, gap: Gap) -> Self {
@@ -137,33 +104,15 @@ impl Finding {
     }
 }
 
-/// The findings, most severe first, and their summary.
-#[derive(Debug, Serialize)]
-pub(crate) struct Verdict {
-    /// The highest severity, or `null` if there are no findings.
-    severity: Option<Severity>,
-    pub(crate) summary: String,
+/// This replica's own findings, most severe first.
+#[derive(Debug, Default)]
+pub(crate) struct Evaluation {
     pub(crate) findings: Vec<Finding>,
     /// Failed attempts to join that are too few for a finding. They affect neither the severity nor the metrics.
-    pub(crate) notes: Vec<Finding>,
-    /// Whether a meeting would survive the loss of its shard. `None` in a process without shards.
+    notes: Vec<Finding>,
     survival: Option<Survival>,
-}
-
-impl Verdict {
-    fn new(findings: Vec<Finding>, notes: Vec<Finding>) -> Self {
-        let severity = findings.first().map(|first| first.severity);
-        Self { severity, summary: summary(&findings, &notes), findings, notes, survival: None }
-    }
-
-    pub(crate) fn is_critical(&self) -> bool {
-        self.severity == Some(Severity::Critical)
-    }
-
-    /// Returns why clients that are asked to rejoin may not arrive.
-    pub(crate) fn obstacle(&self) -> Option<Reason> {
-        self.survival.as_ref()?.obstacle
-    }
+    /// Why clients that are asked to rejoin may not arrive.
+    pub(crate) obstacle: Option<Reason>,
 }
 
 /// Computes the findings, and records when each one first appeared so that its delay can be applied.
@@ -189,7 +138,7 @@ impl Evaluator {
         }
     }
 
-    pub(crate) fn evaluate(&mut self, facts: &Facts<'_>, now: Instant) -> Verdict {
+    pub(crate) fn evaluate(&mut self, facts: &Facts<'_>, now: Instant) -> Evaluation {
         let mut found = Vec::new();
         process::check(facts, &mut found);
         replicas::check(facts, &mut found);
@@ -199,8 +148,9 @@ impl Evaluator {
         self.update_incidents(facts);
         found.extend(self.incidents.findings(facts.replicas.is_none()));
 
-        let verdict = self.summarise(found, now);
-        Verdict { survival: survival::assess(facts, &verdict.findings), ..verdict }
+        let evaluation = self.summarise(found, now);
+        let (survival, obstacle) = survival::assess(facts, &evaluation.findings).unzip();
+        Evaluation { survival, obstacle: obstacle.flatten(), ..evaluation }
     }
 
     fn update_incidents(&mut self, facts: &Facts<'_>) {
@@ -222,42 +172,44 @@ impl Evaluator {
     }
 
     /// Applies the delays, and merges the findings that differ only in their subjects.
-    fn summarise(&mut self, found: Vec<Finding>, now: Instant) -> Verdict {
+    fn summarise(&mut self, found: Vec<Finding>, now: Instant) -> Evaluation {
         let earlier = std::mem::take(&mut self.first_seen);
         let mut groups = BTreeMap::<Finding, Vec<String>>::new();
 
         for mut finding in found {
-            let key = (finding.kind.to_string(), finding.subjects.clone(), finding.cure.clone());
+            let view = &mut finding.view;
+            let key = (view.kind.clone(), view.subjects.clone(), view.cure.clone());
             let since = earlier.get(&key).copied().unwrap_or(now);
             self.first_seen.insert(key, since);
 
-            finding.pending = now - since < finding.delay && finding.severity != Severity::Info;
-            if finding.pending && finding.is_tentative {
+            view.pending = now - since < finding.delay && view.severity != Severity::Info;
+            if view.pending && finding.is_tentative {
                 continue;
             }
-            if finding.pending {
-                finding.severity = Severity::Info;
+            if view.pending {
+                view.severity = Severity::Info;
             }
 
-            let subjects = std::mem::take(&mut finding.subjects);
+            let subjects = std::mem::take(&mut view.subjects);
             groups.entry(finding).or_default().extend(subjects);
         }
 
         let merged = groups.into_iter().map(|(finding, subjects)| with_subjects(finding, subjects));
         let (notes, findings) = merged.partition(|finding| finding.is_note);
-        Verdict::new(findings, notes)
+        Evaluation { findings, notes, ..Evaluation::default() }
     }
 }
 
 /// Sets a finding's subjects. If there is only one, it replaces the placeholder `SHARD` in the cure's commands.
 fn with_subjects(mut finding: Finding, subjects: Vec<String>) -> Finding {
     if let [shard] = &subjects[..] {
-        finding.cure = finding.cure.replace(" SHARD", &format!(" {shard}"));
+        finding.view.cure = finding.view.cure.replace(" SHARD", &format!(" {shard}"));
     }
-    Finding { subjects, ..finding }
+    finding.view.subjects = subjects;
+    finding
 }
 
-fn summary(findings: &[Finding], notes: &[Finding]) -> String {
+fn summary(findings: &[FindingView], notes: &[FindingView]) -> String {
     let describe = |(severity, noun)| match findings.iter().filter(|finding| finding.severity == severity).count() {
         0 => None,
         number => Some(count(number as u64, noun)),
@@ -304,15 +256,16 @@ mod tests {
         let mut after = |seconds, subjects: &[&str]| {
             let finding =
                 |subject| Severity::Warning.finding("k", "", "").about(subject).after(Duration::from_secs(30));
-            evaluator.summarise(subjects.iter().map(finding).collect(), start + Duration::from_secs(seconds))
+            let now = start + Duration::from_secs(seconds);
+            evaluator.summarise(subjects.iter().map(finding).collect(), now).with_peers("own", Vec::new())
         };
 
-        assert!(after(0, &["a"]).findings[0].pending);
+        assert!(after(0, &["a"]).findings()[0].pending);
         assert_eq!(after(20, &[]).summary, "Healthy");
         assert_eq!(after(40, &["a", "b"]).severity, Some(Severity::Info));
 
-        let verdict = after(70, &["a", "b"]);
-        assert_eq!(verdict.summary, "1 warning");
-        assert_eq!(verdict.findings[0].subjects, ["a", "b"]);
+        let diagnosis = after(70, &["a", "b"]);
+        assert_eq!(diagnosis.summary, "1 warning");
+        assert_eq!(diagnosis.findings()[0].subjects, ["a", "b"]);
     }
 }

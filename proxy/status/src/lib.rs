@@ -6,3 +6,8 @@
 
 pub mod admin;
 pub mod findings;
+
+/// Returns the name that a unit variant has in JSON.
+fn variant_name(variant: impl serde::Serialize) -> String {
+    serde_json::json!(variant).as_str().unwrap_or_default().into()
+}

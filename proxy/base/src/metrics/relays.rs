@@ -6,8 +6,8 @@ use std::{collections::HashMap, sync::Arc, time::Instant};
 use common::metrics as reg;
 use parking_lot::Mutex;
 use prometheus::{IntCounterVec, IntGauge, IntGaugeVec, Registry};
+use proxy_api::media::RelayStatus;
 use proxy_config::Config;
-use serde::Serialize;
 
 use super::{Counters, Label};
 use crate::{label, log::throttle::LogThrottle};
@@ -70,19 +70,6 @@ pub struct RelayCounters {
     /// Error of the latest connection attempt, if it failed.
     error: Mutex<Option<String>>,
     failure_log: LogThrottle,
-}
-
-/// Status of one server, for the admin API and the status page.
-#[derive(Serialize)]
-pub struct RelayStatus {
-    pub name: String,
-    pub address: String,
-    pub open: i64,
-    opened: u64,
-    pub failed: u64,
-    bytes_to_server: u64,
-    bytes_to_clients: u64,
-    pub error: Option<String>,
 }
 
 impl RelayMetrics {

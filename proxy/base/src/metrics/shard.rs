@@ -11,12 +11,11 @@ use parking_lot::{Mutex, MutexGuard};
 use prometheus::{
     Histogram, HistogramVec, IntCounter, IntCounterVec, IntGauge, IntGaugeVec, Registry, core::MetricVecBuilder,
 };
+use proxy_api::shards::LastCheck;
 use router_core::{
     registry::{ByKind, ProbeKind},
     shard::{ShardName, ShardState},
 };
-
-use serde::Serialize;
 
 use super::{
     joining::{JoinFamilies, JoinRecorder},
@@ -99,15 +98,13 @@ pub struct ShardMetrics {
 }
 
 /// A shard's latest state change and health check, for diagnosing a shard that is down.
-#[derive(Clone, Debug, Default, Serialize)]
+#[derive(Clone, Debug, Default)]
 pub struct RecentStatus {
     /// Time of the last state change, in Unix milliseconds.
     pub since_ms: u64,
     /// The latest health check; `null` before the first.
-    pub(crate) last_check: Option<LastCheck>,
-    #[serde(skip)]
+    pub last_check: Option<LastCheck>,
     pub last_failure: Option<CheckFailure>,
-    #[serde(skip)]
     state: Option<ShardState>,
 }
 
@@ -126,15 +123,6 @@ pub enum CheckFailure {
     Loop,
 }
 
-/// A health check result as shown on the status page and in the API.
-#[derive(Clone, Copy, Debug, Serialize)]
-pub(crate) struct LastCheck {
-    probe: &'static str,
-    ok: bool,
-    took_ms: f64,
-    at_ms: u64,
-}
-
 impl ShardMetrics {
     /// Records a sign of life of the shard's Prosody.
     pub fn record_prosody_response(&self) {
@@ -149,7 +137,7 @@ impl ShardMetrics {
     pub(super) fn record_check(&self, probe: ProbeKind, ok: bool, took: Duration) {
         self.probed(probe, if ok { ProbeResult::Ok } else { ProbeResult::Failed });
         let took_ms = (took.as_secs_f64() * 10_000.0).round() / 10.0;
-        let check = LastCheck { probe: probe.as_str(), ok, took_ms, at_ms: Clock::wall().0 };
+        let check = LastCheck { probe: probe.as_str().into(), ok, took_ms, at_ms: Clock::wall().0 };
         self.lock().last_check = Some(check);
     }
 

@@ -12,6 +12,7 @@ use std::{
 };
 
 use bytes::Bytes;
+use proxy_api::members::LaneBytes;
 use proxy_base::{
     clock::Clock,
     events::{Category, Events, Severity},
@@ -29,7 +30,7 @@ use tokio::{
     time::MissedTickBehavior,
 };
 
-use super::{ClusterHandle, Command, LaneBytes, Link, MAX_QUEUED_COMMANDS, Member, Predecessor, TaskChannels, View};
+use super::{ClusterHandle, Command, Link, MAX_QUEUED_COMMANDS, Member, Predecessor, TaskChannels, View};
 use crate::{
     moves::Moves,
     replicas::{

@@ -3,8 +3,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use proxy_api::reload::RefusedReload;
 use proxy_config::{DnsRecord, Shards};
-use proxy_status::admin::RefusedReload;
 use router_core::{router::Router, shard::ShardName};
 
 /// Refuses a configuration that assigns the address of a shard with rooms to a shard with a different name.

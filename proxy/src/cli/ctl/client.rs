@@ -1,9 +1,17 @@
 //! HTTP client for the admin port.
 
-use std::{io, path::PathBuf, time::Duration};
+use std::{io, ops::Deref, path::PathBuf, time::Duration};
 
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
+use proxy_api::{
+    ErrorBody,
+    shards::{ShardList, ShardView},
+};
 use reqwest::{Method, StatusCode};
+use serde::{
+    Deserialize, Deserializer,
+    de::{self, DeserializeOwned},
+};
 use serde_json::Value;
 
 /// Timeout for a response. It exceeds the proxy's own request timeout of 10 s, so that the proxy's error arrives first.
@@ -39,6 +47,28 @@ pub(super) enum CtlError {
     Output(#[from] io::Error),
 }
 
+/// An object of a response together with its JSON, so that `--json` also prints the fields of other releases.
+#[derive(Default)]
+pub(super) struct WithJson<T> {
+    pub(super) value: T,
+    pub(super) json: Value,
+}
+
+impl<'de, T: DeserializeOwned> Deserialize<'de> for WithJson<T> {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        let json = Value::deserialize(deserializer)?;
+        Ok(Self { value: T::deserialize(&json).map_err(de::Error::custom)?, json })
+    }
+}
+
+impl<T> Deref for WithJson<T> {
+    type Target = T;
+
+    fn deref(&self) -> &T {
+        &self.value
+    }
+}
+
 /// Client for one admin port, with an optional bearer token.
 pub(super) struct Client {
     http: reqwest::Client,
@@ -58,7 +88,7 @@ impl Client {
         &self.address
     }
 
-    pub(super) async fn get(&self, path: &str) -> Result<Value, CtlError> {
+    pub(super) async fn get<T: DeserializeOwned>(&self, path: &str) -> Result<T, CtlError> {
         self.send(Method::GET, path, None).await
     }
 
@@ -66,7 +96,12 @@ impl Client {
     ///
     /// # Errors
     /// See [`CtlError`]. A rejected request carries the proxy's error message, if there is one.
-    pub(super) async fn send(&self, method: Method, path: &str, body: Option<Value>) -> Result<Value, CtlError> {
+    pub(super) async fn send<T: DeserializeOwned>(
+        &self,
+        method: Method,
+        path: &str,
+        body: Option<Value>,
+    ) -> Result<T, CtlError> {
         let mut request = self.http.request(method, format!("http://{}{path}", self.address));
         if let Some(token) = &self.token {
             request = request.bearer_auth(token);
@@ -85,12 +120,12 @@ impl Client {
             }
         }
 
-        let value: Value = serde_json::from_slice(&bytes).map_err(|_| self.invalid_response())?;
         if status.is_success() {
-            return Ok(value);
+            return serde_json::from_slice(&bytes).map_err(|_| self.invalid_response());
         }
 
-        let message = value["error"].as_str().map_or_else(|| status.to_string(), str::to_owned);
+        let body: Value = serde_json::from_slice(&bytes).map_err(|_| self.invalid_response())?;
+        let message = ErrorBody::deserialize(body).unwrap_or_default().error.unwrap_or_else(|| status.to_string());
         let hint = match status {
             StatusCode::UNAUTHORIZED | StatusCode::FORBIDDEN => {
                 "\n(--token-file, --config, ROOMPIN_TOKEN_FILE or ROOMPIN_TOKEN)"
@@ -98,6 +133,12 @@ impl Client {
             _ => "",
         };
         Err(CtlError::Refused { status: status.as_u16(), message: format!("{message}{hint}") })
+    }
+
+    /// Fetches the shard with this name, if the proxy knows it.
+    pub(super) async fn shard(&self, name: &str) -> Result<Option<WithJson<ShardView>>, CtlError> {
+        let list: ShardList<WithJson<ShardView>> = self.get("/v1/shards").await?;
+        Ok(list.shards.into_iter().flatten().find(|shard| shard.name == name))
     }
 
     pub(super) fn invalid_response(&self) -> CtlError {

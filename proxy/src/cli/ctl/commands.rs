@@ -6,13 +6,21 @@ use std::{
     time::Duration,
 };
 
+use proxy_api::{
+    consequences::Consequences,
+    events::{Event, EventList},
+    members::MemberList,
+    reload::AppliedReload,
+    rooms::{PinOutcome, PutBody, RoomList, RoomView},
+    shards::{ShardView, WeightBody},
+};
 use proxy_status::admin::path_of;
 use reqwest::Method;
-use serde_json::{Value, json};
+use serde_json::json;
 
 use super::{
     args::{Command, Ctl, Room, Rooms, Shard},
-    client::{Client, CtlError, percent_encode},
+    client::{Client, CtlError, WithJson, percent_encode},
     drain, show, status, top,
 };
 
@@ -47,10 +55,10 @@ pub(super) async fn execute(
             let room = room_name(&room)?;
             confirm_change(client, confirm, "move", Some(room), Some((&shard, None))).await?;
 
-            let response = client.send(Method::PUT, &room_path(room), Some(json!({ "shard": shard }))).await?;
+            let response = client.send(Method::PUT, &room_path(room), Some(json!(PutBody { shard }))).await?;
             print(&response, json, out, show::pinned)?;
 
-            if response["outcome"] == "made" && !json {
+            if response.outcome == PinOutcome::Made && !json {
                 writeln!(err, "note: no meeting was moved, because the room {room:?} was not in use")?;
             }
             Ok(())
@@ -63,7 +71,7 @@ pub(super) async fn execute(
         Command::Drain { shard, wait, limit } => {
             let mut response = set_state(client, confirm, &shard, "drain").await?;
             // A drain that could not be saved is reported at once.
-            if let (Some(wait), None) = (wait, response.get("save_error")) {
+            if let (Some(wait), None) = (wait, &response.save_error) {
                 response = drain::wait_until_empty(client, &shard, wait.or(limit)).await?;
             }
             print_changed_shard(&response, json, out)
@@ -82,7 +90,7 @@ pub(super) async fn execute(
             confirm_change(client, confirm, "weight", None, Some((&shard, weight))).await?;
             let path = format!("/v1/shards/{}/weight", percent_encode(&shard, false));
             let response = match weight {
-                Some(weight) => client.send(Method::PUT, &path, Some(json!({ "weight": weight }))).await?,
+                Some(weight) => client.send(Method::PUT, &path, Some(json!(WeightBody { weight }))).await?,
                 None => client.send(Method::DELETE, &path, None).await?,
             };
             print_changed_shard(&response, json, out)
@@ -94,9 +102,9 @@ pub(super) async fn execute(
 
 /// Prints a warning for each replica that is unreachable, and therefore has not received the change just made.
 pub(super) async fn warn_if_incomplete(client: &Client, err: &mut impl Write) -> Result<(), CtlError> {
-    let members = client.get("/v1/members").await.unwrap_or_default();
+    let members: MemberList = client.get("/v1/members").await.unwrap_or_default();
 
-    for replica in show::list(&members, "unreachable").map(show::cell) {
+    for replica in members.unreachable.iter().map(show::cell) {
         writeln!(
             err,
             "warning: the change is incomplete, because replica {replica} is unreachable; it follows when it reconnects"
@@ -107,7 +115,7 @@ pub(super) async fn warn_if_incomplete(client: &Client, err: &mut impl Write) ->
 
 /// Makes the proxy reload its configuration, and prints the result.
 pub(super) async fn reload(client: &Client, out: &mut impl Write, err: &mut impl Write) -> Result<(), CtlError> {
-    let response = client.send(Method::POST, "/v1/reload", None).await.map_err(|error| match error {
+    let response: AppliedReload = client.send(Method::POST, "/v1/reload", None).await.map_err(|error| match error {
         CtlError::Refused { status: status @ (404 | 405), .. } => CtlError::Refused {
             status,
             message: "the running proxy is too old for this command; send SIGHUP to it instead".into(),
@@ -122,11 +130,11 @@ pub(super) async fn reload(client: &Client, out: &mut impl Write, err: &mut impl
         },
         other => other,
     })?;
-    if response["applied"] != true {
+    if !response.applied {
         return Err(client.invalid_response());
     }
 
-    for warning in show::list(&response, "warnings").map(show::cell) {
+    for warning in response.warnings.iter().map(show::cell) {
         writeln!(err, "warning: {warning}")?;
     }
     Ok(writeln!(out, "configuration reloaded")?)
@@ -146,14 +154,14 @@ fn room_path(room: &str) -> String {
     format!("/v1/rooms/{}", parts.join("%"))
 }
 
-fn print(
-    response: &Value,
+fn print<T>(
+    response: &WithJson<T>,
     json: bool,
     out: &mut impl Write,
-    show: impl FnOnce(&Value) -> String,
+    show: impl FnOnce(&T) -> String,
 ) -> Result<(), CtlError> {
     if json {
-        writeln!(out, "{response}")?;
+        writeln!(out, "{}", response.json)?;
     } else {
         write!(out, "{}", show(response))?;
     }
@@ -161,10 +169,10 @@ fn print(
 }
 
 /// Prints a shard after a change, and fails if a restart would lose that change.
-fn print_changed_shard(response: &Value, json: bool, out: &mut impl Write) -> Result<(), CtlError> {
+fn print_changed_shard(response: &WithJson<ShardView>, json: bool, out: &mut impl Write) -> Result<(), CtlError> {
     print(response, json, out, show::shard)?;
 
-    let Some(error) = response.get("save_error").map(show::cell) else { return Ok(()) };
+    let Some(error) = response.save_error.as_ref().map(show::cell) else { return Ok(()) };
     let message = format!(
         "the change is in effect, but could not be saved, so a restart may lose it: {error}\n\
          check the free space and the permissions of snapshot.path; the proxy keeps trying"
@@ -172,7 +180,7 @@ fn print_changed_shard(response: &Value, json: bool, out: &mut impl Write) -> Re
     Err(CtlError::Refused { status: 507, message })
 }
 
-async fn set_state(client: &Client, confirm: bool, shard: &str, action: &str) -> Result<Value, CtlError> {
+async fn set_state(client: &Client, confirm: bool, shard: &str, action: &str) -> Result<WithJson<ShardView>, CtlError> {
     confirm_change(client, confirm, action, None, Some((shard, None))).await?;
     client.send(Method::POST, &format!("/v1/shards/{}/{action}", percent_encode(shard, false)), None).await
 }
@@ -183,42 +191,37 @@ async fn evacuate(
     shard: &str,
     rate: Option<NonZeroU32>,
     err: &mut impl Write,
-) -> Result<Value, CtlError> {
+) -> Result<WithJson<ShardView>, CtlError> {
     let name = percent_encode(shard, false);
     let query = rate.map(|rate| format!("?rate={rate}")).unwrap_or_default();
-    let mut view = client.send(Method::POST, &format!("/v1/shards/{name}/evacuate{query}"), None).await?;
-    let save_error = view.get("save_error").cloned();
+    let mut view: WithJson<ShardView> =
+        client.send(Method::POST, &format!("/v1/shards/{name}/evacuate{query}"), None).await?;
+    let save_error = view.save_error.clone();
 
-    if let (Some(wanted), Some(actual)) = (rate, view["evacuation_rate"].as_u64())
-        && u64::from(wanted.get()) != actual
+    if let (Some(wanted), Some(actual)) = (rate, view.evacuation_rate)
+        && wanted.get() != actual
     {
         writeln!(err, "note: the running evacuation keeps its rate of {actual}; 'ctl ready {shard}' stops it")?;
     }
-    if view["evacuating_elsewhere"] == true {
+    if view.evacuating_elsewhere {
         writeln!(err, "note: if another replica is still evacuating {shard}, the rates add up")?;
     }
 
-    while view["evacuating"] == true {
+    while view.evacuating {
         if io::stderr().is_terminal() {
-            writeln!(err, "rooms left: {}", view["rooms"])?;
+            writeln!(err, "rooms left: {}", show::optional(view.rooms))?;
         }
         tokio::time::sleep(POLL_INTERVAL).await;
-        let all = client.get("/v1/shards").await?;
-        view = all["shards"]
-            .as_array()
-            .into_iter()
-            .flatten()
-            .find(|one| one["name"] == shard)
-            .cloned()
-            .unwrap_or_default();
+        view = client.shard(shard).await?.unwrap_or_default();
     }
 
     if let Some(error) = save_error {
-        view["save_error"] = error;
+        view.json["save_error"] = json!(error);
+        view.value.save_error = Some(error);
     }
 
-    let rooms = client.get(&format!("/v1/rooms?limit=1&shard={name}")).await?;
-    let why = view["evacuation_error"].as_str().or(rooms["rooms"].get(0).map(|_| "rooms are left"));
+    let left: RoomList = client.get(&format!("/v1/rooms?limit=1&shard={name}")).await?;
+    let why = view.evacuation_error.as_deref().or(left.rooms.first().map(|_| "rooms are left"));
     match why {
         Some(why) => {
             Err(CtlError::Refused { status: 409, message: format!("the evacuation of {shard} has stopped: {why}") })
@@ -246,13 +249,13 @@ async fn confirm_change(
             path.push_str(&format!("&{name}={}", percent_encode(value, false)));
         }
     }
-    let consequences = client.get(&path).await?;
-    if let Some(reason) = consequences.get("refusal") {
+    let Consequences { refusal, text, .. } = client.get(&path).await?;
+    if let Some(reason) = refusal {
         return Err(CtlError::Refused { status: 409, message: show::cell(reason) });
     }
 
     let mut terminal = io::stderr();
-    write!(terminal, "{} [y/N] ", consequences["text"].as_str().unwrap_or("Continue?"))?;
+    write!(terminal, "{} [y/N] ", if text.is_empty() { "Continue?" } else { &text })?;
     terminal.flush()?;
 
     let mut response = String::new();
@@ -273,21 +276,20 @@ async fn rooms(client: &Client, filter: Rooms, json: bool, out: &mut impl Write)
                 path.push_str(&format!("&{name}={}", percent_encode(value, false)));
             }
         }
-        let response = client.get(&path).await?;
-        let rooms = response["rooms"].as_array().cloned().unwrap_or_default();
+        let RoomList::<WithJson<RoomView>> { rooms, next, .. } = client.get(&path).await?;
 
         if json {
             // Print one room per line, so that a million rooms can be processed as a stream.
             for room in &rooms {
-                writeln!(out, "{room}")?;
+                writeln!(out, "{}", room.json)?;
             }
         } else {
-            write!(out, "{}", show::rooms(&rooms, header))?;
+            write!(out, "{}", show::rooms(rooms.iter().map(|room| &room.value), header))?;
         }
 
         header = false;
         remaining = remaining.saturating_sub(rooms.len());
-        after = response["next"].as_str().map(str::to_owned);
+        after = next;
         if after.is_none() || rooms.is_empty() {
             break;
         }
@@ -298,10 +300,10 @@ async fn rooms(client: &Client, filter: Rooms, json: bool, out: &mut impl Write)
 async fn events(client: &Client, follow: bool, json: bool, out: &mut impl Write) -> Result<(), CtlError> {
     let mut last = 0;
     loop {
-        let response = client.get(&format!("/v1/events?after={last}")).await?;
-        for event in response["events"].as_array().into_iter().flatten() {
-            last = event["id"].as_u64().unwrap_or(last).max(last);
-            if json { writeln!(out, "{event}")? } else { writeln!(out, "{}", show::event(event))? }
+        let response: EventList<WithJson<Event>> = client.get(&format!("/v1/events?after={last}")).await?;
+        for event in &response.events {
+            last = event.id.max(last);
+            if json { writeln!(out, "{}", event.json)? } else { writeln!(out, "{}", show::event(event))? }
         }
         out.flush()?;
 

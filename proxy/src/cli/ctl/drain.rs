@@ -5,17 +5,24 @@ use std::{
     time::{Duration, Instant},
 };
 
-use serde_json::Value;
+use proxy_api::{
+    members::{MemberList, ReplicaState},
+    shards::{ShardState, ShardView},
+};
 
 use super::{
-    client::{Client, CtlError},
-    show::{cell, count, list},
+    client::{Client, CtlError, WithJson},
+    show::{cell, count},
 };
 
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Returns the shard's state once it is empty. Fails if `limit` elapses first, or if the shard returns to service.
-pub(super) async fn wait_until_empty(client: &Client, name: &str, limit: Option<Duration>) -> Result<Value, CtlError> {
+pub(super) async fn wait_until_empty(
+    client: &Client,
+    name: &str,
+    limit: Option<Duration>,
+) -> Result<WithJson<ShardView>, CtlError> {
     let refusal = |reason: &str| CtlError::Refused { status: 409, message: format!("{name} {reason}") };
     let started = Instant::now();
     let mut shown = String::new();
@@ -24,15 +31,12 @@ pub(super) async fn wait_until_empty(client: &Client, name: &str, limit: Option<
         // Sleep first, because the counts of other replicas are up to one second old.
         tokio::time::sleep(POLL_INTERVAL).await;
         let members = client.get("/v1/members").await?;
-        let shards = client.get("/v1/shards").await?;
-
-        let shard = list(&shards, "shards").find(|shard| shard["name"] == name);
-        let shard = shard.ok_or_else(|| refusal("has been removed"))?;
-        if !matches!(shard["operator"].as_str(), Some("draining" | "down")) {
+        let shard = client.shard(name).await?.ok_or_else(|| refusal("has been removed"))?;
+        if !matches!(shard.operator, Some(ShardState::Draining | ShardState::Down)) {
             return Err(refusal("has been returned to service"));
         }
 
-        let Some(obstacle) = obstacle(shard, &members) else { return Ok(shard.clone()) };
+        let Some(obstacle) = obstacle(&shard, &members) else { return Ok(shard) };
         if limit.is_some_and(|limit| started.elapsed() >= limit) {
             return Err(refusal(&format!("is still draining: {obstacle}")));
         }
@@ -45,10 +49,10 @@ pub(super) async fn wait_until_empty(client: &Client, name: &str, limit: Option<
 }
 
 /// Returns the reason why the shard may still carry a call.
-fn obstacle(shard: &Value, members: &Value) -> Option<String> {
-    let number = |field: &str| shard[field].as_u64().unwrap_or(0);
-    let rooms = number("rooms");
-    let tunnels = number("tunnels").max(number("tunnels_in_cluster"));
+fn obstacle(shard: &ShardView, members: &MemberList) -> Option<String> {
+    let (Some(rooms), Some(tunnels)) = (shard.rooms, shard.tunnels.max(shard.tunnels_in_cluster)) else {
+        return Some("the proxy does not report its rooms and tunnels".into());
+    };
 
     if tunnels > 0 {
         return Some(format!("it has {} and {}", count(rooms, "room"), count(tunnels, "tunnel")));
@@ -57,7 +61,7 @@ fn obstacle(shard: &Value, members: &Value) -> Option<String> {
         return Some(format!("it has {} whose pin has not expired yet", count(rooms, "room")));
     }
 
-    let unsettled = list(members, "members").filter(|member| member["state"] != "ready").map(|it| &it["address"]);
-    let replica = list(members, "unreachable").chain(unsettled).next()?;
+    let unsettled = members.members.iter().filter(|member| member.state != ReplicaState::Ready).map(|it| &it.address);
+    let replica = members.unreachable.iter().chain(unsettled).next()?;
     Some(format!("replica {} is unreachable or not ready, and may have calls on it", cell(replica)))
 }

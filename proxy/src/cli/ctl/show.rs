@@ -1,38 +1,32 @@
 //! Formats admin API responses as tables and text.
 
-use std::fmt::Write as _;
+use std::{
+    fmt::{Display, Write as _},
+    slice,
+};
 
+use proxy_api::{
+    events::{Category, Event, Severity},
+    haproxy::{PeerView, PeeringView},
+    media::{BridgeView, MediaView, RelayList, RelayStatus},
+    members::{MemberList, MemberView},
+    rooms::{CandidateView, DeleteResponse, Explanation, PinOutcome, PutResponse, RoomView},
+    shards::{ShardList, ShardView},
+};
 pub(super) use proxy_status::findings::count;
 use router_core::preference::Preference;
-use serde::Deserialize as _;
-use serde_json::{Value, json};
 
-/// Formats a JSON value as a table cell.
-pub(super) fn cell(value: &Value) -> String {
-    match value {
-        Value::Null => "-".into(),
-        Value::String(text) => sanitize(text),
-        Value::Array(items) => items.iter().map(cell).collect::<Vec<_>>().join(","),
-        other => other.to_string(),
-    }
+/// Formats a value and replaces its control characters. Names are untrusted, and must not inject escape sequences into
+/// the terminal.
+pub(super) fn cell(value: impl Display) -> String {
+    value.to_string().chars().map(|c| if c.is_control() { '\u{fffd}' } else { c }).collect()
 }
 
-/// Replaces control characters. Names are untrusted, and must not inject escape sequences into the terminal.
-fn sanitize(text: &str) -> String {
-    text.chars().map(|c| if c.is_control() { '\u{fffd}' } else { c }).collect()
+pub(super) fn optional(value: Option<impl Display>) -> String {
+    value.map_or_else(|| "-".into(), cell)
 }
 
-/// Formats a weight, which the API reports in hundredths.
-fn weight(hundredths: &Value) -> String {
-    hundredths.as_f64().map_or_else(|| "-".into(), |hundredths| (hundredths / 100.0).to_string())
-}
-
-fn tunnels(number: &Value) -> String {
-    count(number.as_u64().unwrap_or(0), "tunnel")
-}
-
-fn seconds(value: &Value) -> String {
-    let Some(seconds) = value.as_u64() else { return "-".into() };
+fn seconds(seconds: u64) -> String {
     match seconds {
         0..=119 => format!("{seconds}s"),
         120..=7_199 => format!("{}m", seconds / 60),
@@ -66,238 +60,228 @@ pub(super) fn table(header: &[&str], rows: &[Vec<String>], with_header: bool) ->
     out
 }
 
-pub(super) fn list<'a>(response: &'a Value, name: &str) -> impl Iterator<Item = &'a Value> {
-    response[name].as_array().into_iter().flatten()
+pub(super) fn shards(list: &ShardList) -> String {
+    shard_table(list.shards.as_deref().unwrap_or_default())
 }
 
-pub(super) fn shards(response: &Value) -> String {
-    let row = |shard: &Value| {
-        // A standalone replica has no cluster-wide count, and its own count is the total.
-        let tunnels =
-            if shard["tunnels_in_cluster"].is_null() { &shard["tunnels"] } else { &shard["tunnels_in_cluster"] };
+pub(super) fn shard(shard: &ShardView) -> String {
+    shard_table(slice::from_ref(shard))
+}
 
-        let evacuation = if shard["evacuating"] == true {
+fn shard_table(shards: &[ShardView]) -> String {
+    let row = |shard: &ShardView| {
+        let evacuation = if shard.evacuating {
             "; it is being evacuated"
-        } else if shard["evacuating_elsewhere"] == true {
+        } else if shard.evacuating_elsewhere {
             "; it was being evacuated within the last 2 s"
         } else {
             ""
         };
 
         vec![
-            cell(&shard["name"]),
-            cell(&shard["state"]),
-            cell(&shard["rooms"]),
-            cell(tunnels),
-            weight(&shard["weight"]),
-            cell(&shard["addresses"]),
-            cell(&shard["why"]) + evacuation,
+            cell(&shard.name),
+            cell(&shard.state),
+            optional(shard.rooms),
+            optional(shard.tunnels_in_cluster.or(shard.tunnels)),
+            optional(shard.weight.map(|hundredths| f64::from(hundredths) / 100.0)),
+            optional(shard.addresses.as_ref().map(|addresses| addresses.join(","))),
+            cell(&shard.why) + evacuation,
         ]
     };
 
     let mut header = vec!["SHARD", "STATE", "ROOMS", "TUNNELS", "WEIGHT", "ADDRESSES", "REASON"];
-    let mut rows: Vec<_> = list(response, "shards").map(row).collect();
+    let mut rows: Vec<_> = shards.iter().map(row).collect();
 
-    if list(response, "shards").any(|shard| shard["module"].is_string()) {
+    if shards.iter().any(|shard| shard.module.is_some()) {
         let column = header.len() - 1;
         header.insert(column, "MODULE");
-        for (row, shard) in rows.iter_mut().zip(list(response, "shards")) {
-            row.insert(column, cell(&shard["module"]));
+        for (row, shard) in rows.iter_mut().zip(shards) {
+            row.insert(column, optional(shard.module.as_ref()));
         }
     }
 
     table(&header, &rows, true)
 }
 
-pub(super) fn shard(response: &Value) -> String {
-    shards(&json!({ "shards": [response] }))
-}
-
-pub(super) fn rooms(rooms: &[Value], header: bool) -> String {
-    let row = |room: &Value| {
-        let expires = if room["expires_in_s"].is_null() { "in-use".into() } else { seconds(&room["expires_in_s"]) };
+pub(super) fn rooms<'a>(rooms: impl IntoIterator<Item = &'a RoomView>, header: bool) -> String {
+    let row = |room: &RoomView| {
         vec![
-            cell(&room["key"]),
-            cell(&room["shard"]),
-            cell(&room["tunnels"]),
-            seconds(&room["age_s"]),
-            seconds(&room["idle_s"]),
-            expires,
-            cell(&room["name"]),
+            cell(&room.key),
+            cell(&room.shard),
+            cell(room.tunnels),
+            seconds(room.age_s),
+            seconds(room.idle_s),
+            room.expires_in_s.map_or_else(|| "in-use".into(), seconds),
+            optional(room.name.as_ref()),
         ]
     };
-    let rows: Vec<_> = rooms.iter().map(row).collect();
+    let rows: Vec<_> = rooms.into_iter().map(row).collect();
     table(&["KEY", "SHARD", "TUNNELS", "AGE", "IDLE", "EXPIRES", "NAME"], &rows, header)
 }
 
-pub(super) fn media(response: &Value) -> String {
-    let fields = ["name", "address", "open", "asking", "resting", "bytes_to_bridge", "bytes_to_clients"];
-    let rows: Vec<_> =
-        list(response, "bridges").map(|bridge| fields.map(|field| cell(&bridge[field])).into()).collect();
+pub(super) fn media(media: &MediaView) -> String {
+    let row = |bridge: &BridgeView| {
+        vec![
+            cell(&bridge.name),
+            cell(&bridge.address),
+            cell(bridge.open),
+            cell(bridge.asking),
+            cell(bridge.resting),
+            cell(bridge.bytes_to_bridge),
+            cell(bridge.bytes_to_clients),
+        ]
+    };
+    let rows: Vec<_> = media.bridges.iter().map(row).collect();
     let bridges = table(&["BRIDGE", "ADDRESS", "OPEN", "UNCONFIRMED", "ENDED", "BYTES-IN", "BYTES-OUT"], &rows, true);
 
-    let dropped = response["dropped"].as_object().into_iter().flatten().filter(|(_, count)| **count != 0);
-    let dropped: Vec<_> = dropped.map(|(reason, count)| vec![sanitize(reason), cell(count)]).collect();
+    let dropped = media.dropped.iter().filter(|(_, count)| **count != 0);
+    let dropped: Vec<_> = dropped.map(|(reason, count)| vec![cell(reason), cell(count)]).collect();
     if dropped.is_empty() { bridges } else { format!("{bridges}\n{}", table(&["DROPPED", "PACKETS"], &dropped, true)) }
 }
 
-pub(super) fn relays(response: &Value) -> String {
-    let fields = ["name", "address", "open", "opened", "failed", "bytes_to_server", "bytes_to_clients", "error"];
-    let rows: Vec<_> = list(response, "relays").map(|relay| fields.map(|field| cell(&relay[field])).into()).collect();
+pub(super) fn relays(list: &RelayList) -> String {
+    let row = |relay: &RelayStatus| {
+        vec![
+            cell(&relay.name),
+            cell(&relay.address),
+            cell(relay.open),
+            cell(relay.opened),
+            cell(relay.failed),
+            cell(relay.bytes_to_server),
+            cell(relay.bytes_to_clients),
+            optional(relay.error.as_ref()),
+        ]
+    };
+    let rows: Vec<_> = list.relays.iter().map(row).collect();
     if rows.is_empty() {
         return "no relayed connections: the configuration has neither tls.turn nor tls.passthrough\n".into();
     }
     table(&["SERVER", "ADDRESS", "OPEN", "TOTAL", "FAILED", "BYTES-IN", "BYTES-OUT", "ERROR"], &rows, true)
 }
 
-pub(super) fn members(response: &Value) -> String {
-    let row = |member: &Value| {
-        let link = &member["link"];
-        let waiting = &link["waiting_bytes"];
-        let bytes = waiting["urgent"].as_u64().unwrap_or(0) + waiting["bulk"].as_u64().unwrap_or(0);
-        let link = match (member["own"] == true, link.is_null()) {
+pub(super) fn members(list: &MemberList) -> String {
+    let row = |member: &MemberView| {
+        let link = match (member.own, &member.link) {
             (true, _) => "this replica".into(),
-            (false, true) => "none".into(),
-            (false, false) => format!("lag {} ms, {bytes} bytes queued", cell(&link["lag_ms"])),
+            (false, None) => "none".into(),
+            (false, Some(link)) => {
+                format!("lag {} ms, {} bytes queued", link.lag_ms, link.waiting_bytes.urgent + link.waiting_bytes.bulk)
+            }
         };
-        vec![cell(&member["id"]), cell(&member["address"]), cell(&member["state"]), link]
+        vec![cell(&member.id), cell(&member.address), cell(&member.state), link]
     };
 
-    let is_missing = |address: &&Value| list(response, "members").all(|member| member["address"] != **address);
-    let missing = list(response, "unreachable").filter(is_missing);
+    let missing = list.unreachable.iter().filter(|address| list.members.iter().all(|it| it.address != **address));
     let missing = missing.map(|address| vec!["-".into(), cell(address), "unreachable".into(), "none".into()]);
 
-    let rows: Vec<_> = list(response, "members").map(row).chain(missing).collect();
+    let rows: Vec<_> = list.members.iter().map(row).chain(missing).collect();
     if rows.is_empty() {
         return "no other replicas: there is no cluster section in the configuration\n".into();
     }
     table(&["REPLICA", "ADDRESS", "STATE", "LINK"], &rows, true)
 }
 
-pub(super) fn haproxy(response: &Value) -> String {
-    let status = match (response["learned"] == true, response["obstacles"].as_array()) {
+pub(super) fn haproxy(peering: &PeeringView) -> String {
+    let status = match (peering.learned, peering.obstacles.as_deref()) {
         (false, _) => "NOT synchronized yet",
-        (true, Some(obstacles)) if obstacles.is_empty() => "synchronized: it is safe to switch",
+        (true, Some([])) => "synchronized: it is safe to switch",
         (true, _) => "synchronized, but do NOT switch yet",
     };
+    let mut out =
+        format!("peer {}, table {}: {} rooms, {status}\n", cell(&peering.name), cell(&peering.table), peering.rooms);
 
-    let mut out = format!(
-        "peer {}, table {}: {} rooms, {status}\n",
-        cell(&response["name"]),
-        cell(&response["table"]),
-        cell(&response["rooms"])
-    );
-
-    let row = |peer: &Value| {
+    let row = |peer: &PeerView| {
         vec![
-            cell(&peer["name"]),
-            cell(&peer["state"]),
-            cell(&peer["address"]),
-            cell(&peer["heard"]),
-            cell(&peer["told"]),
-            cell(&peer["problem"]),
+            cell(&peer.name),
+            cell(&peer.state),
+            optional(peer.address.as_ref()),
+            cell(peer.heard),
+            cell(peer.told),
+            optional(peer.problem.as_ref()),
         ]
     };
-    let rows: Vec<_> = list(response, "peers").map(row).collect();
+    let rows: Vec<_> = peering.peers.iter().map(row).collect();
     out.push_str(&table(&["HAPROXY", "STATE", "ADDRESS", "RECEIVED", "SENT", "PROBLEM"], &rows, true));
 
-    for obstacle in list(response, "obstacles") {
+    for obstacle in peering.obstacles.iter().flatten() {
         let _ = writeln!(out, "- {}", cell(obstacle));
     }
     out
 }
 
-pub(super) fn explain(response: &Value) -> String {
+pub(super) fn explain(explanation: &Explanation<Preference>) -> String {
+    let Explanation { key, name, pin, goes_to, why, prefers, owner, candidates, .. } = explanation;
     let mut out = String::new();
-    let mut line = |name: &str, text: String| {
+    let mut line = |name: &str, text: &str| {
         // Writing into a String cannot fail.
-        let _ = writeln!(out, "{name:<9} {text}");
+        let _ = writeln!(out, "{name:<9} {}", cell(text));
     };
 
-    line("room", cell(&response["name"]));
-    line("key", cell(&response["key"]));
+    line("room", name);
+    line("key", key);
 
-    let pin = &response["pin"];
-    let pinned = if pin.is_null() {
-        "no".into()
-    } else {
-        let tunnels = tunnels(&pin["tunnels"]);
-        let age = seconds(&pin["age_s"]);
-        format!(
-            "to {} for {age}, last used {} ago, {tunnels} on this replica",
-            cell(&pin["shard"]),
-            seconds(&pin["idle_s"])
-        )
-    };
-    line("pinned", pinned);
+    let pinned = pin.as_ref().map(|pin| {
+        let (age, idle, tunnels) = (seconds(pin.age_s), seconds(pin.idle_s), count(pin.tunnels.into(), "tunnel"));
+        format!("to {} for {age}, last used {idle} ago, {tunnels} on this replica", pin.shard)
+    });
+    line("pinned", pinned.as_deref().unwrap_or("no"));
 
-    line("shard", cell(&response["goes_to"]));
-    line("reason", cell(&response["why"]));
-    if let Ok(preference) = Preference::deserialize(&response["prefers"]) {
-        line("prefers", preference.to_string());
+    line("shard", &optional(goes_to.as_ref()));
+    line("reason", why);
+    if let Some(preference) = prefers {
+        line("prefers", &preference.to_string());
     }
 
-    let owner = &response["owner"];
-    let owner_text = match (owner.is_null(), owner["own"] == true) {
-        (true, _) => "this replica (standalone)".into(),
-        (false, true) => format!("{} at {} (this replica)", cell(&owner["id"]), cell(&owner["address"])),
-        (false, false) => format!("{} at {}", cell(&owner["id"]), cell(&owner["address"])),
+    let owner = match owner {
+        None => "this replica (standalone)".into(),
+        Some(owner) if owner.own => format!("{} at {} (this replica)", owner.id, owner.address),
+        Some(owner) => format!("{} at {}", owner.id, owner.address),
     };
-    line("owner", owner_text);
+    line("owner", &owner);
 
-    let candidates = list(response, "candidates").map(|candidate| {
-        let excess = if candidate["fits"] == false { ", above its share" } else { "" };
-        format!(
-            "{} (load {}, limit {}{excess})",
-            cell(&candidate["shard"]),
-            cell(&candidate["load"]),
-            cell(&candidate["bound"])
-        )
-    });
-    let candidates: Vec<_> = candidates.collect();
+    let describe = |CandidateView { shard, load, bound, fits, .. }: &CandidateView| {
+        format!("{shard} (load {}, limit {bound}{})", optional(*load), if *fits { "" } else { ", above its share" })
+    };
     if !candidates.is_empty() {
-        line("ranking", candidates.join(", "));
+        line("ranking", &candidates.iter().map(describe).collect::<Vec<_>>().join(", "));
     }
 
     out
 }
 
-pub(super) fn pinned(response: &Value) -> String {
-    let room = &response["room"];
-    let name = if room["name"].is_null() { &room["key"] } else { &room["name"] };
-    let closing = tunnels(&response["tunnels_closing"]);
-    let name = cell(name);
-    let shard = cell(&room["shard"]);
+pub(super) fn pinned(PutResponse { outcome, from, tunnels_closing, room, .. }: &PutResponse) -> String {
+    let name = cell(room.name.as_ref().unwrap_or(&room.key));
+    let shard = cell(&room.shard);
+    let closing = closing(*tunnels_closing);
 
-    match response["outcome"].as_str() {
-        Some("moved") => {
-            format!("{name} moved from {} to {shard}; closing {closing} on this replica\n", cell(&response["from"]))
-        }
-        Some("made") => format!("{name} is pinned to {shard}; closing {closing} on this replica\n"),
+    match outcome {
+        PinOutcome::Moved => format!("{name} moved from {} to {shard}; {closing}\n", optional(from.as_ref())),
+        PinOutcome::Made => format!("{name} is pinned to {shard}; {closing}\n"),
         _ => format!("{name} is already on {shard}\n"),
     }
 }
 
-pub(super) fn unpinned(response: &Value) -> String {
-    let key = cell(&response["key"]);
-    let shard = cell(&response["shard"]);
-    format!(
-        "{key} was on {shard} and is now unpinned; closing {} on this replica\n",
-        tunnels(&response["tunnels_closing"])
-    )
+pub(super) fn unpinned(DeleteResponse { key, shard, tunnels_closing, .. }: &DeleteResponse) -> String {
+    format!("{} was on {} and is now unpinned; {}\n", cell(key), cell(shard), closing(*tunnels_closing))
+}
+
+fn closing(tunnels: usize) -> String {
+    format!("closing {} on this replica", count(tunnels as u64, "tunnel"))
 }
 
 /// Formats an event as one line.
-pub(super) fn event(event: &Value) -> String {
-    let time = event["at_ms"].as_u64().map_or_else(|| "-".into(), time_of_day);
-    let label = |value: &Value| match value.as_str() {
-        Some("order") => "admin".into(),
-        Some("heal") => "split".into(),
-        Some("good") => "ok".into(),
-        Some("bad") => "error".into(),
-        _ => cell(value),
+pub(super) fn event(event: &Event) -> String {
+    let category = match &event.about {
+        Category::Order => "admin",
+        Category::Heal => "split",
+        other => other.as_str(),
     };
-    format!("{time}  {:<6} {:<5}  {}", label(&event["about"]), label(&event["weight"]), cell(&event["text"]))
+    let severity = match &event.weight {
+        Severity::Good => "ok",
+        Severity::Bad => "error",
+        other => other.as_str(),
+    };
+    cell(format!("{}  {category:<6} {severity:<5}  {}", time_of_day(event.at_ms), event.text))
 }
 
 /// Formats Unix time in milliseconds as the time of day in UTC.

@@ -8,12 +8,15 @@ use std::{
 
 use clap::builder::styling::AnsiColor;
 use common::manual;
+use proxy_api::{
+    shards::ShardState,
+    status::{CheckView, Diagnosis, FindingView, Severity, ShardStatus, StatusView, StepState, StepView},
+};
 use proxy_status::findings;
-use serde_json::Value;
 
 use super::{
-    client::{Client, CtlError},
-    show::{cell, count, list, table},
+    client::{Client, CtlError, WithJson},
+    show::{cell, count, table},
 };
 
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
@@ -33,9 +36,9 @@ pub(super) async fn run(
     let mut has_explained = false;
 
     let status = loop {
-        let result = client.get("/v1/status?refresh=true").await;
+        let result = client.get::<WithJson<StatusView>>("/v1/status?refresh=true").await;
         let may_improve = match &result {
-            Ok(status) => exit_code(status) != 0 || is_pending(status),
+            Ok(status) => exit_code(&status.diagnosis) != 0 || is_pending(&status.diagnosis),
             Err(error) => matches!(error, CtlError::Unreachable { .. }),
         };
         if !may_improve || Instant::now() >= deadline {
@@ -49,33 +52,33 @@ pub(super) async fn run(
         tokio::time::sleep(POLL_INTERVAL).await;
     };
 
-    if !status["findings"].is_array() {
+    if status.diagnosis.findings.is_none() {
         return Err(client.invalid_response());
     }
     writeln!(
         out,
         "{}",
-        if json { status.to_string() } else { format(&status, client.address(), Palette::for_stdout()) }
+        if json { status.json.to_string() } else { format(&status, client.address(), Palette::for_stdout()) }
     )?;
 
-    match exit_code(&status) {
-        0 if wait.is_some() && is_pending(&status) => Err(CtlError::Findings(1)),
+    match exit_code(&status.diagnosis) {
+        0 if wait.is_some() && is_pending(&status.diagnosis) => Err(CtlError::Findings(1)),
         0 => Ok(()),
         code => Err(CtlError::Findings(code)),
     }
 }
 
 /// Returns the exit code, as a Nagios plugin would.
-fn exit_code(status: &Value) -> u8 {
-    match status["severity"].as_str() {
-        None | Some("info") => 0,
-        Some("warning") => 1,
+fn exit_code(diagnosis: &Diagnosis) -> u8 {
+    match diagnosis.severity {
+        None | Some(Severity::Info) => 0,
+        Some(Severity::Warning) => 1,
         Some(_) => 2,
     }
 }
 
-fn is_pending(status: &Value) -> bool {
-    list(status, "findings").any(|finding| finding["pending"] == true)
+fn is_pending(diagnosis: &Diagnosis) -> bool {
+    diagnosis.findings().iter().any(|finding| finding.pending)
 }
 
 /// Colours for the output. They only repeat what the text says.
@@ -110,52 +113,61 @@ impl Palette {
     }
 }
 
-fn colour_of(severity: &Value, otherwise: AnsiColor) -> AnsiColor {
-    match severity.as_str() {
-        Some("critical") => AnsiColor::Red,
-        Some("warning") => AnsiColor::Yellow,
+fn colour_of(severity: Option<&Severity>, otherwise: AnsiColor) -> AnsiColor {
+    match severity {
+        Some(Severity::Critical) => AnsiColor::Red,
+        Some(Severity::Warning) => AnsiColor::Yellow,
         _ => otherwise,
     }
 }
 
-fn format(status: &Value, address: &str, palette: Palette) -> String {
-    let mut shards: Vec<_> = list(status, "shards").collect();
+fn format(status: &StatusView, address: &str, palette: Palette) -> String {
+    let diagnosis = &status.diagnosis;
+    let mut shards: Vec<_> = status.shards.iter().collect();
     if shards.len() > MAX_SHARD_ROWS {
-        shards.sort_by_key(|it| it["state"] == "ready" && list(it, "joining").all(|step| step["state"] != "failing"));
+        let is_failing = |step: &StepView| step.state == Some(StepState::Failing);
+        shards.sort_by_key(|it| it.state == ShardState::Ready && !it.check.joining.iter().any(is_failing));
     }
 
-    let ready = shards.iter().filter(|shard| shard["state"] == "ready").count();
+    let ready = shards.iter().filter(|shard| shard.state == ShardState::Ready).count();
     let total = count(shards.len() as u64, "shard");
-    let participants = status["participants"].as_u64().map(|number| format!(", {}", count(number, "participant")));
-    let replicas = count(status["replicas"].as_u64().unwrap_or(1), "replica");
-    let mut survival = format!("Status page: http://{address}/\n");
-    survival.extend(status["survival"].get("text").map(|text| cell(text) + "\n"));
-    survival.extend(list(&status["survival"]["prediction"], "lines").map(|line| format!("  {}\n", cell(line))));
-    let summary = palette.paint(&cell(&status["summary"]), colour_of(&status["severity"], AnsiColor::Green));
+    let participants = status.participants.map(|number| format!(", {}", count(number, "participant")));
+    let replicas = count(status.replicas as u64, "replica");
+    let summary = palette.paint(&cell(&diagnosis.summary), colour_of(diagnosis.severity.as_ref(), AnsiColor::Green));
+
+    let mut footer = format!("Status page: http://{address}/\n");
+    if let Some(survival) = &diagnosis.survival {
+        footer += &format!("{}\n", cell(&survival.text));
+        footer.extend(survival.prediction.iter().flat_map(|it| &it.lines).map(|line| format!("  {}\n", cell(line))));
+    }
 
     let mut parts = vec![
         palette.paint_table(&format_checks(&shards)),
         palette.paint_table(&format_joining(&shards)),
-        list(status, "findings").map(|finding| format_finding(&label(finding), finding, palette)).collect(),
-        list(status, "notes").map(|note| format_finding("NOTE", note, palette)).collect(),
-        format!("{survival}{summary} ({ready} of {total} ready, {replicas}{})", participants.unwrap_or_default()),
+        diagnosis.findings().iter().map(|finding| format_finding(&label(finding), finding, palette)).collect(),
+        diagnosis.notes.iter().map(|note| format_finding("NOTE", note, palette)).collect(),
+        format!("{footer}{summary} ({ready} of {total} ready, {replicas}{})", participants.unwrap_or_default()),
     ];
 
     parts.retain(|part| !part.is_empty());
     parts.join("\n")
 }
 
-fn format_checks(shards: &[&Value]) -> String {
-    let result = |value: &Value| match value {
-        Value::Null => "not checked".into(),
-        Value::Bool(true) => "ok".into(),
-        Value::Bool(false) => "FAILS".into(),
-        other => cell(other),
-    };
-    let row = |shard: &Value| {
-        ["name", "state", "websocket", "jicofo", "bridges", "login", "jitsi", "participants"]
-            .map(|it| result(&shard[it]))
-            .into()
+fn format_checks(shards: &[&ShardStatus]) -> String {
+    let result = |passed: bool| if passed { "ok" } else { "FAILS" }.into();
+    let row = |shard: &ShardStatus| {
+        let CheckView { websocket, jicofo, bridges, login, jitsi, participants, .. } = &shard.check;
+        let cells = [
+            Some(cell(&shard.name)),
+            Some(cell(&shard.state)),
+            websocket.map(result),
+            jicofo.map(result),
+            bridges.map(cell),
+            login.as_ref().map(cell),
+            jitsi.as_ref().map(cell),
+            participants.map(cell),
+        ];
+        cells.map(|cell| cell.unwrap_or_else(|| "not checked".into())).into()
     };
 
     let mut rows: Vec<_> = shards.iter().copied().take(MAX_SHARD_ROWS).map(row).collect();
@@ -170,49 +182,51 @@ fn format_checks(shards: &[&Value]) -> String {
 }
 
 /// Formats the steps of joining, unless nobody has tried any lately.
-fn format_joining(shards: &[&Value]) -> String {
-    if shards.iter().flat_map(|shard| list(shard, "joining")).all(|step| step["attempts"] == 0) {
+fn format_joining(shards: &[&ShardStatus]) -> String {
+    if shards.iter().flat_map(|shard| &shard.check.joining).all(|step| step.attempts == 0) {
         return String::new();
     }
 
-    let row = |shard: &&Value| {
-        let name = format!("  {}", cell(&shard["name"]));
-        [name].into_iter().chain(list(shard, "joining").map(format_step)).collect()
+    let row = |shard: &&ShardStatus| {
+        let name = format!("  {}", cell(&shard.name));
+        [name].into_iter().chain(shard.check.joining.iter().map(format_step)).collect()
     };
     let rows: Vec<_> = shards.iter().take(MAX_SHARD_ROWS).map(row).collect();
     table(&["RECENT JOINS", "TLS", "PAGE", "WEBSOCKET", "LOGIN", "CONFERENCE", "MEDIA"], &rows, true)
 }
 
-fn format_step(step: &Value) -> String {
-    let [attempts, failures] = ["attempts", "failures"].map(|name| step[name].as_u64().unwrap_or(0));
-    let successes = attempts.saturating_sub(failures);
+fn format_step(step: &StepView) -> String {
+    let attempts = step.attempts;
+    let successes = attempts.saturating_sub(step.failures);
 
-    match (step["state"].as_str(), attempts) {
+    match (&step.state, attempts) {
         (None, _) => "not checked".into(),
-        (Some("failing"), _) => format!("FAILS {successes}/{attempts}"),
-        (Some("ok"), _) => format!("ok {successes}/{attempts}"),
+        (Some(StepState::Failing), _) => format!("FAILS {successes}/{attempts}"),
+        (Some(StepState::Ok), _) => format!("ok {successes}/{attempts}"),
         (_, 0) => "-".into(),
         _ => format!("{successes}/{attempts}"),
     }
 }
 
-fn label(finding: &Value) -> String {
-    if finding["pending"] == true { "PENDING".into() } else { cell(&finding["severity"]).to_uppercase() }
+fn label(finding: &FindingView) -> String {
+    if finding.pending { "PENDING".into() } else { cell(&finding.severity).to_uppercase() }
 }
 
-fn format_finding(label: &str, finding: &Value, palette: Palette) -> String {
-    let label = palette.paint(&format!("{label:10}"), colour_of(&finding["severity"], AnsiColor::Cyan));
-    let subjects = findings::list(&list(finding, "subjects").map(cell).collect::<Vec<_>>());
+fn format_finding(label: &str, finding: &FindingView, palette: Palette) -> String {
+    let label = palette.paint(&format!("{label:10}"), colour_of(Some(&finding.severity), AnsiColor::Cyan));
+    let subjects = findings::list(&finding.subjects.iter().map(cell).collect::<Vec<_>>());
     let separator = if subjects.is_empty() { "" } else { ": " };
 
-    let mut lines = vec![format!("{label}{subjects}{separator}{}", cell(&finding["cause"]))];
-    lines.push(manual::for_this_machine(&cell(&finding["cure"])));
+    let mut lines = vec![format!("{label}{subjects}{separator}{}", cell(&finding.cause))];
+    lines.push(manual::for_this_machine(&cell(&finding.cure)));
 
-    let replicas: Vec<_> = list(finding, "replicas").map(cell).collect();
+    let replicas: Vec<_> = finding.replicas.iter().map(cell).collect();
     if !replicas.is_empty() {
         lines.push(format!("Reported by {}.", findings::list(&replicas)));
     }
-    lines.extend(finding.get("link").map(|link| format!("See {}", manual::for_this_machine(&cell(link)))));
+    if !finding.link.is_empty() {
+        lines.push(format!("See {}", manual::for_this_machine(&cell(&finding.link))));
+    }
 
     lines.join(&format!("\n{:10}", "")) + "\n"
 }
@@ -230,6 +244,7 @@ mod tests {
             "shards": [{"name": "a", "state": "ready", "joining": [step]}],
             "findings": [{"severity": "warning", "cause": "\x1b[5m"}],
         });
+        let status = serde_json::from_value(status).unwrap();
         let [plain, coloured] = [false, true].map(|is_enabled| format(&status, "localhost", Palette { is_enabled }));
 
         assert!(!plain.contains('\x1b') && coloured.contains("\x1b[31mFAILS\x1b[0m 1/4"), "{coloured}");

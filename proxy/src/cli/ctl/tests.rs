@@ -7,9 +7,15 @@ use std::{
     thread::{self, JoinHandle},
 };
 
+use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
+use testkit::repository::{read, released};
 
 use super::{client::percent_encode, show};
+
+fn parse<T: DeserializeOwned>(json: Value) -> T {
+    serde_json::from_value(json).unwrap()
+}
 
 #[test]
 fn table_columns_fit_their_content() {
@@ -24,9 +30,9 @@ SHARD  STATE     ROOMS  TUNNELS  WEIGHT  ADDRESSES                REASON
 alpha  ready     12     7        100     10.0.0.1:80,10.0.0.2:80  no problem found
 b      draining  0      3        12.5    -                        set to draining by an operator; it is being evacuated
 ";
-    assert_eq!(show::shards(&shards), expected);
+    assert_eq!(show::shards(&parse(shards)), expected);
     assert_eq!(
-        show::members(&json!({"members": []})),
+        show::members(&parse(json!({"members": []}))),
         "no other replicas: there is no cluster section in the configuration\n"
     );
 }
@@ -36,7 +42,7 @@ fn control_characters_in_names_are_replaced() {
     let rooms = [
         json!({"key": "00", "name": "a\u{1b}]0;x\u{7}b\nc", "shard": "s", "tunnels": 1, "age_s": 7_300, "idle_s": 119, "expires_in_s": null}),
     ];
-    let text = show::rooms(&rooms, false);
+    let text = show::rooms(&rooms.map(parse), false);
     assert_eq!(text, "00   s      1        2h   119s  in-use   a\u{fffd}]0;x\u{fffd}b\u{fffd}c\n");
 }
 
@@ -59,7 +65,7 @@ prefers   release r2, else r1
 owner     08 at 10.0.0.9:7946
 ranking   beta (load 9, limit 8, above its share), alpha (load 3, limit 8)
 ";
-    assert_eq!(show::explain(&response), expected);
+    assert_eq!(show::explain(&parse(response)), expected);
     assert_eq!(show::time_of_day(1_795_247_447_381), "07:50:47Z");
     assert_eq!(percent_encode("ten/ö x", false), "ten%2F%C3%B6%20x");
     assert_eq!(percent_encode("ten/ö", true), "ten/%C3%B6");
@@ -158,6 +164,38 @@ fn top_refreshes_count_times_and_shows_the_trend() {
 
 // Uses real sockets.
 #[test]
+fn unknown_fields_and_values_are_printed() {
+    let shards = json!({"shards": [{"name": "a", "state": "paused", "new": 1}]});
+    let (port, _) = port([(200, shards.clone()), (200, shards.clone())]);
+
+    assert!(ctl(&port, &["shards"]).1.contains("\na      paused  -      -  "));
+    assert_eq!(ctl(&port, &["--json", "shards"]).1, format!("{shards}\n"));
+}
+
+// Uses real sockets.
+#[test]
+fn responses_of_releases_are_understood() {
+    for path in released("admin.txt") {
+        let exchanges = read(&path);
+
+        for (command, target, expected) in [
+            ("shards", "/v1/shards", "alpha  ready  0      0        100     127.0.0.1:"),
+            ("rooms", "/v1/rooms", "  beta   0        0s   0s    6d       -\n"),
+            ("explain standup", "/v1/explain?room=standup", "\nshard     beta\n"),
+            ("events", "/v1/events", "Z  shard  info   alpha was added\n"),
+            ("media", "/v1/media", "\nbridge1  127.0.0.1:"),
+        ] {
+            let line = exchanges.lines().find_map(|line| line.strip_prefix(&format!("GET {target} "))).unwrap();
+            let (port, _) = port([(200, serde_json::from_str(line.trim_end_matches(" -> 200")).unwrap())]);
+
+            let (ok, out, err) = ctl(&port, &command.split(' ').collect::<Vec<_>>());
+            assert!(ok && out.contains(expected), "{}: {command}: {out}{err}", path.display());
+        }
+    }
+}
+
+// Uses real sockets.
+#[test]
 fn large_response_is_accepted() {
     let (port, _) = port([(200, json!({"shards": [{"name": "a"}], "padding": "x".repeat(5 << 20)}))]);
     let (ok, out, err) = ctl(&port, &["shards"]);
@@ -224,9 +262,11 @@ fn drain_waits_until_the_shard_is_known_to_be_empty() {
     let (is_empty, out, err) = ctl(&address, &["--json", "drain", "--wait", "a"]);
     assert!(is_empty && out.contains(r#""rooms":0"#), "{out}{err}");
 
+    let without_counts = (200, json!({"shards": [{"name": "a", "operator": "draining"}]}));
     for (line, members, shards, expected) in [
         ("drain a --wait=1s", ok(), draining(0, 2), "a is still draining: it has 0 rooms and 2 tunnels"),
         ("drain a --wait 1s", (200, json!({"unreachable": ["b:7946"]})), draining(0, 0), "b:7946 is unreachable"),
+        ("drain a --wait 1s", ok(), without_counts, "does not report its rooms and tunnels"),
         ("drain a --wait", ok(), shards(None, 0, 0), "a has been returned to service"),
     ] {
         let (address, _) = port([ok(), members, shards]);

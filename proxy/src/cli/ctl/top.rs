@@ -5,6 +5,10 @@ use std::{
     time::Duration,
 };
 
+use proxy_api::{
+    members::MemberList,
+    shards::{ShardList, ShardView},
+};
 use serde_json::{Value, json};
 
 use super::{
@@ -34,12 +38,14 @@ pub(super) async fn run(
             tokio::time::sleep(interval).await;
         }
 
-        let shards = client.get("/v1/shards").await?;
-        let members = client.get("/v1/members").await?;
         if json {
-            writeln!(out, "{}", json!({ "shards": shards["shards"], "members": members["members"] }))?;
+            let shards: ShardList<Value> = client.get("/v1/shards").await?;
+            let members: MemberList<Value> = client.get("/v1/members").await?;
+            writeln!(out, "{}", json!({ "shards": shards.shards, "members": members.members }))?;
         } else {
-            let rooms = sum(&shards, "rooms");
+            let shards = client.get("/v1/shards").await?;
+            let members = client.get("/v1/members").await?;
+            let rooms = sum(&shards, |shard| shard.rooms);
             let view = view(&shards, &members, previous_rooms);
             previous_rooms = Some(rooms);
             write!(out, "{}{view}", if clear { CLEAR } else { "" })?;
@@ -50,12 +56,12 @@ pub(super) async fn run(
     Ok(())
 }
 
-fn sum(shards: &Value, field: &str) -> u64 {
-    shards["shards"].as_array().into_iter().flatten().filter_map(|shard| shard[field].as_u64()).sum()
+fn sum(list: &ShardList, field: fn(&ShardView) -> Option<u64>) -> u64 {
+    list.shards.iter().flatten().filter_map(field).sum()
 }
 
-fn view(shards: &Value, members: &Value, previous_rooms: Option<u64>) -> String {
-    let rooms = sum(shards, "rooms");
+fn view(shards: &ShardList, members: &MemberList, previous_rooms: Option<u64>) -> String {
+    let rooms = sum(shards, |shard| shard.rooms);
     let trend = match previous_rooms {
         Some(previous_rooms) if previous_rooms != rooms => {
             format!(" ({:+})", i128::from(rooms) - i128::from(previous_rooms))
@@ -64,6 +70,6 @@ fn view(shards: &Value, members: &Value, previous_rooms: Option<u64>) -> String 
     };
 
     let rooms = show::count(rooms, "room");
-    let tunnels = show::count(sum(shards, "tunnels"), "tunnel");
+    let tunnels = show::count(sum(shards, |shard| shard.tunnels), "tunnel");
     format!("{rooms}{trend}, {tunnels} through this replica\n\n{}\n{}", show::shards(shards), show::members(members))
 }

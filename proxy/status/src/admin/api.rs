@@ -17,9 +17,9 @@ use axum::{
     http::{HeaderValue, Method, StatusCode, Uri, header},
     response::{IntoResponse, Response},
 };
+use proxy_api::ErrorBody;
 use proxy_routing::routing::overrides::OverrideError;
 use router_core::router::PinError;
-use serde_json::json;
 
 /// An error response with the body `{"error": "…"}`.
 #[derive(Debug)]
@@ -41,7 +41,7 @@ impl ApiError {
 
 impl IntoResponse for ApiError {
     fn into_response(self) -> Response {
-        let mut response = (self.status, Json(json!({ "error": self.message }))).into_response();
+        let mut response = (self.status, Json(ErrorBody { error: Some(self.message) })).into_response();
         if self.status == StatusCode::UNAUTHORIZED {
             let challenge = HeaderValue::from_static("Bearer realm=\"roompin\"");
             response.headers_mut().insert(header::WWW_AUTHENTICATE, challenge);

@@ -2,52 +2,15 @@
 
 use std::collections::HashMap;
 
-use proxy_base::{
-    clock::Clock,
-    joining::{Counts, Step},
-    metrics::JoinRecorder,
-};
+use proxy_api::status::{CheckView, StepState, StepView};
+use proxy_base::{clock::Clock, joining::Step, metrics::JoinRecorder};
 use proxy_meetings::shard_module::{Attendance, Status};
 use router_core::{
     shard::{ShardName, ShardState},
     shard_set::Shard,
 };
-use serde::Serialize;
 
 use super::{AdminState, predict::Cached};
-
-/// In all fields, `null` means "not checked".
-#[derive(Serialize)]
-pub(super) struct CheckView {
-    websocket: Option<bool>,
-    jicofo: Option<bool>,
-    bridges: Option<u32>,
-    login: Option<String>,
-    media: Option<StepState>,
-    /// Whether the shard module is connected.
-    module: Option<bool>,
-    /// The build number of Jitsi's web application.
-    jitsi: Option<String>,
-    participants: Option<u64>,
-    joining: Vec<StepView>,
-}
-
-#[derive(Serialize)]
-struct StepView {
-    step: &'static str,
-    state: Option<StepState>,
-    #[serde(flatten)]
-    recent: Counts,
-}
-
-#[derive(Clone, Copy, Serialize)]
-#[serde(rename_all = "lowercase")]
-enum StepState {
-    Ok,
-    Failing,
-    /// The step has not succeeded lately, and has failed too rarely for a finding.
-    Untried,
-}
 
 pub(super) struct Participants {
     /// The counts of the shards whose module is connected.
@@ -70,47 +33,48 @@ impl AdminState {
     }
 }
 
-impl CheckView {
-    pub(super) fn new(state: &AdminState, shard: &Shard, participants: &Participants) -> Self {
-        let check = if shard.health == ShardState::Down { None } else { state.meeting_check.assessment(&shard.name) };
-        let check = check.as_deref();
-        let report = state.modules.report(&shard.name);
-        let has_counters = report.is_some_and(|it| it.health.as_ref().is_some_and(|health| !health.media.is_empty()));
+pub(super) fn check_view(state: &AdminState, shard: &Shard, participants: &Participants) -> CheckView {
+    let check = if shard.health == ShardState::Down { None } else { state.meeting_check.assessment(&shard.name) };
+    let check = check.as_deref();
+    let report = state.modules.report(&shard.name);
+    let has_counters = report.is_some_and(|it| it.health.as_ref().is_some_and(|health| !health.media.is_empty()));
 
-        let metrics = &state.routing.metrics;
-        let recorder = &metrics.shard(shard.id).joining;
-        let mut joining = vec![StepView::new(&metrics.tls_joining, Step::Tls, state.settings.load().terminates_tls)];
-        let is_checked = |step| shard.health != ShardState::Down && (step != Step::Media || has_counters);
-        joining.extend(Step::OF_SHARD.map(|step| StepView::new(recorder, step, is_checked(step))));
+    let metrics = &state.routing.metrics;
+    let recorder = &metrics.shard(shard.id).joining;
+    let mut joining = vec![step_view(&metrics.tls_joining, Step::Tls, state.settings.load().terminates_tls)];
+    let is_checked = |step| shard.health != ShardState::Down && (step != Step::Media || has_counters);
+    joining.extend(Step::OF_SHARD.map(|step| step_view(recorder, step, is_checked(step))));
 
-        Self {
-            websocket: check.and_then(|it| it.websocket),
-            jicofo: check.and_then(|it| it.jicofo),
-            bridges: check.and_then(|it| it.bridges),
-            login: check.and_then(|it| it.access).map(|access| access.to_string()),
-            media: joining.last().and_then(|media| media.state),
-            module: state.modules.status(&shard.name).map(|status| status == Status::Connected),
-            jitsi: check.map(|it| it.seen.version.clone()).filter(|version| !version.is_empty()),
-            participants: check.and(participants.by_shard.get(&shard.name).copied()),
-            joining,
-        }
+    CheckView {
+        websocket: check.and_then(|it| it.websocket),
+        jicofo: check.and_then(|it| it.jicofo),
+        bridges: check.and_then(|it| it.bridges),
+        login: check.and_then(|it| it.access).map(|access| access.to_string()),
+        media: joining.last().and_then(|media| media.state.clone()),
+        module: state.modules.status(&shard.name).map(|status| status == Status::Connected),
+        jitsi: check.map(|it| it.seen.version.clone()).filter(|version| !version.is_empty()),
+        participants: check.and(participants.by_shard.get(&shard.name).copied()),
+        joining,
     }
 }
 
-impl StepView {
-    fn new(recorder: &JoinRecorder, step: Step, is_checked: bool) -> Self {
-        let now = Clock::wall();
-        let account = recorder.account.lock();
-        let recent = account.recent(step, now);
+fn step_view(recorder: &JoinRecorder, step: Step, is_checked: bool) -> StepView {
+    let now = Clock::wall();
+    let account = recorder.account.lock();
+    let recent = account.recent(step, now);
 
-        let is_failing = account.failing(now).iter().any(|it| it.subject.step() == step && it.verdict.is_conclusive);
-        let state = if is_failing {
-            StepState::Failing
-        } else if recent.attempts > recent.failures {
-            StepState::Ok
-        } else {
-            StepState::Untried
-        };
-        Self { step: step.as_str(), state: is_checked.then_some(state), recent }
+    let is_failing = account.failing(now).iter().any(|it| it.subject.step() == step && it.verdict.is_conclusive);
+    let state = if is_failing {
+        StepState::Failing
+    } else if recent.attempts > recent.failures {
+        StepState::Ok
+    } else {
+        StepState::Untried
+    };
+    StepView {
+        step: step.as_str().into(),
+        state: is_checked.then_some(state),
+        attempts: recent.attempts,
+        failures: recent.failures,
     }
 }

@@ -34,7 +34,7 @@ pub(super) fn public_routes() -> Routes<AdminState> {
 async fn index(State(state): State<AdminState>) -> Response {
     Page::html(PROXY.index.replacen(
         TABLES_PLACEHOLDER,
-        &plain::tables(&PageView::new(&state, state.site_verdict())),
+        &plain::tables(&PageView::new(&state, state.diagnose_site())),
         1,
     ))
 }

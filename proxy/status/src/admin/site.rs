@@ -1,4 +1,4 @@
-//! Shares this replica's findings with the others, and combines theirs into one verdict.
+//! Shares this replica's findings with the others, and combines theirs into one diagnosis.
 
 use std::{
     fs,
@@ -6,12 +6,13 @@ use std::{
     time::{Duration, Instant},
 };
 
+use proxy_api::status::{Diagnosis, Severity};
 use proxy_routing::replicas::ClusterHandle;
 use router_core::shard::{ShardName, ShardState};
 use tokio::time::timeout;
 
 use super::AdminState;
-use crate::findings::{ReplicaStatus, Verdict};
+use crate::findings::{Evaluation, ReplicaStatus};
 
 pub(super) const REFRESH_TIMEOUT: Duration = Duration::from_secs(5);
 
@@ -19,14 +20,14 @@ static HOST_NAME: LazyLock<String> =
     LazyLock::new(|| fs::read_to_string("/proc/sys/kernel/hostname").unwrap_or_default().trim().into());
 
 impl AdminState {
-    /// Returns the verdict on the whole site.
-    pub(super) fn site_verdict(&self) -> Verdict {
+    /// Returns the diagnosis of the whole site.
+    pub(super) fn diagnose_site(&self) -> Diagnosis {
         let own = self.monitor.lock().evaluate(self);
         self.add_peers(own)
     }
 
-    /// Like [`Self::site_verdict`], and also sends this replica's findings to the others.
-    pub(super) fn publish_verdict(&self) -> Verdict {
+    /// Like [`Self::diagnose_site`], and also sends this replica's findings to the others.
+    pub(super) fn publish_diagnosis(&self) -> Diagnosis {
         let mut monitor = self.monitor.lock();
         let own = monitor.evaluate(self);
 
@@ -39,13 +40,13 @@ impl AdminState {
     }
 
     /// Also updates what the public port tells uptime monitors.
-    fn add_peers(&self, own: Verdict) -> Verdict {
+    fn add_peers(&self, own: Evaluation) -> Diagnosis {
         let statuses = self.routing.cluster.iter().flat_map(ClusterHandle::peer_statuses);
         let peers = statuses.filter_map(|status| serde_json::from_value(status).ok()).collect();
 
-        let verdict = own.with_peers(&self.replica_name(), peers);
-        self.readiness.set_critical_problem(verdict.is_critical());
-        verdict
+        let diagnosis = own.with_peers(&self.replica_name(), peers);
+        self.readiness.set_critical_problem(diagnosis.severity == Some(Severity::Critical));
+        diagnosis
     }
 
     /// Returns the machine's name, and the address under which `ctl members` lists it.
@@ -75,7 +76,7 @@ impl AdminState {
             self.refresh_own_check().await;
 
             self.monitor.lock().refreshed = Some(started);
-            self.publish_verdict();
+            self.publish_diagnosis();
         }
     }
 

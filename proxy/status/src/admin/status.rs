@@ -11,6 +11,7 @@ use axum::{
     Json,
     extract::{Query, State, rejection::QueryRejection},
 };
+use proxy_api::status::{ShardStatus, StatusView};
 use proxy_base::{
     clock::Clock,
     local_error,
@@ -19,17 +20,16 @@ use proxy_base::{
 use proxy_meetings::shard_module::Attendance;
 use proxy_routing::replicas::reports::Setup;
 use router_core::{
-    shard::{ShardName, ShardState},
     shard_set::{Shard, ShardSet},
     time::Timestamp,
 };
-use serde::{Deserialize, Serialize};
+use serde::Deserialize;
 
 use super::{
-    AdminState, api::ApiError, check_view::CheckView, evacuation::runs_elsewhere, predict::Cached,
+    AdminState, api::ApiError, check_view::check_view, evacuation::runs_elsewhere, predict::Cached,
     site::REFRESH_TIMEOUT,
 };
-use crate::findings::{Evaluator, Facts, Losses, ProcessFacts, ReplicaFacts, Settings, ShardFacts, Verdict};
+use crate::findings::{Evaluation, Evaluator, Facts, Losses, ProcessFacts, ReplicaFacts, Settings, ShardFacts};
 
 /// Length of one counting period. An event counts as recent during its own period and the next one.
 const PERIOD: Duration = Duration::from_secs(60);
@@ -77,7 +77,7 @@ impl<K: Eq + Hash> Window<K> {
 impl Monitor {
     /// Computes this replica's own findings. Also updates the `roompin_findings` metric and the report that this replica sends to the
     /// other replicas.
-    pub(super) fn evaluate(&mut self, state: &AdminState) -> Verdict {
+    pub(super) fn evaluate(&mut self, state: &AdminState) -> Evaluation {
         let now = Instant::now();
         let settings = state.settings.load();
         let shards = state.routing.router.shards();
@@ -90,17 +90,17 @@ impl Monitor {
             replicas: self.replicas(state, &settings, &shards),
             prediction: self.prediction.as_ref().and_then(Cached::get),
         };
-        let verdict = self.evaluator.evaluate(&facts, now);
+        let evaluation = self.evaluator.evaluate(&facts, now);
 
         self.series.values_mut().for_each(|count| *count = 0);
-        for finding in &verdict.findings {
+        for finding in evaluation.findings.iter().map(|it| &it.view) {
             *self.series.entry([finding.severity.as_str(), &finding.kind].map(String::from)).or_default() += 1;
         }
         for (labels, count) in &self.series {
             state.routing.metrics.findings.with_label_values(labels).set(*count);
         }
 
-        verdict
+        evaluation
     }
 
     fn process(&mut self, state: &AdminState, now: Instant) -> ProcessFacts {
@@ -141,7 +141,7 @@ impl Monitor {
             failing_tls: metrics.tls_joining.account.lock().failing(Clock::wall()),
             refused_calls: state.modules.refused_calls(),
             local_errors: recent("local errors", local_error::count()),
-            refused_flows: recent("flows", media.map_or(0, |media| media.refused())),
+            refused_flows: recent("flows", media.map_or(0, |media| proxy_media::refused_packets(&media))),
             silent_bridges,
         }
     }
@@ -217,25 +217,6 @@ pub(super) struct StatusQuery {
     refresh: bool,
 }
 
-#[derive(Serialize)]
-pub(super) struct StatusView {
-    #[serde(flatten)]
-    verdict: Verdict,
-    ready: bool,
-    /// Number of replicas that share pins, including this one.
-    replicas: usize,
-    participants: Option<u64>,
-    shards: Vec<ShardView>,
-}
-
-#[derive(Serialize)]
-struct ShardView {
-    name: ShardName,
-    state: ShardState,
-    #[serde(flatten)]
-    check: CheckView,
-}
-
 /// `GET /v1/status`
 pub(super) async fn show(
     State(state): State<AdminState>,
@@ -247,12 +228,12 @@ pub(super) async fn show(
     }
     state.update_prediction(refresh).await;
 
-    let verdict = state.site_verdict();
+    let diagnosis = state.diagnose_site();
     let participants = state.participants();
-    let view = |shard: &Shard| ShardView {
-        name: shard.name.clone(),
-        state: shard.state,
-        check: CheckView::new(&state, shard, &participants),
+    let view = |shard: &Shard| ShardStatus {
+        name: shard.name.to_string(),
+        state: shard.state.as_str().into(),
+        check: check_view(&state, shard, &participants),
     };
 
     let cluster = state.routing.cluster.as_ref();
@@ -260,7 +241,7 @@ pub(super) async fn show(
     let shards = state.routing.router.shards().iter().map(view).collect();
     let participants = participants.total;
 
-    Ok(Json(StatusView { verdict, ready: state.readiness.is_ready(), replicas: 1 + links, participants, shards }))
+    Ok(Json(StatusView { diagnosis, ready: state.readiness.is_ready(), replicas: 1 + links, participants, shards }))
 }
 
 #[cfg(test)]

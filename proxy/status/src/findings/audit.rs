@@ -8,6 +8,7 @@ use proxy_meetings::meeting_check::{Audit, TurnCheck, TurnResult};
 use super::{
     Finding,
     Severity::{Critical, Info, Warning},
+    SeverityExt,
     process::describe_expiry,
 };
 

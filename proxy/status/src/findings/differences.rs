@@ -11,7 +11,7 @@ use router_core::shard::ShardState;
 use super::{
     Facts, Finding,
     Severity::{Critical, Info, Warning},
-    ShardFacts,
+    SeverityExt, ShardFacts,
     gaps::Gap,
     list,
     meeting::login_problem,
@@ -68,7 +68,7 @@ pub(super) fn check(facts: &Facts<'_>, found: &mut Vec<Finding>) {
 
         let finding = Warning.finding("shards_differ", &cause, CONFIGURE_ALIKE).causing(Gap::SameSettings);
         found.push(match name.as_str() {
-            "app_id" | "app_secret" => Finding { severity: Critical, ..finding },
+            "app_id" | "app_secret" => finding.with_severity(Critical),
             // The second machine of a pair reports why it lacks an account.
             "accounts" if in_service().any(ShardFacts::is_paired) => continue,
             // A running meeting needs no account.

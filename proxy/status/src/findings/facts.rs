@@ -7,9 +7,10 @@ use std::{
     time::Duration,
 };
 
+use proxy_api::media::RelayStatus;
 use proxy_base::{
     joining::{Failing, Failure, Subject},
-    metrics::{CheckFailure, FrontRefusal, RelayStatus},
+    metrics::{CheckFailure, FrontRefusal},
     prediction::Prediction,
 };
 use proxy_config::{Config, Jitsi, Route, RouteAction};

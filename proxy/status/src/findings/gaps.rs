@@ -7,7 +7,7 @@ use proxy_meetings::{meeting_check::Application, shard_module::Status};
 use super::{
     Finding, Settings,
     Severity::{Info, Warning},
-    ShardFacts,
+    SeverityExt, ShardFacts,
 };
 
 /// Grace period in which the meeting check downloads a shard's web application.

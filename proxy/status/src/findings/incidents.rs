@@ -12,7 +12,7 @@ use serde::{Deserialize, Serialize};
 use super::{
     Finding,
     Severity::Info,
-    count,
+    SeverityExt, count,
     returns::{ReturnCount, Returns, Sessions},
 };
 
@@ -320,7 +320,7 @@ mod tests {
                 now,
             );
             incidents.expire(|_| true, now);
-            incidents.findings(true).map(|finding| finding.cause).collect::<String>()
+            incidents.findings(true).map(|finding| finding.view.cause).collect::<String>()
         };
 
         at(0, false, [0; 4]);
@@ -354,7 +354,7 @@ mod tests {
             incidents.observe(&shard, condition, Losses::default(), None, Timestamp(seconds * 1000));
         }
 
-        let cause: String = incidents.findings(false).map(|finding| finding.cause).collect();
+        let cause: String = incidents.findings(false).map(|finding| finding.view.cause).collect();
         assert!(cause.starts_with("the shard failed at 00:00:01 UTC for 60 s"), "{cause}");
     }
 }

@@ -8,7 +8,7 @@ use proxy_base::joining::{BridgeCounters, Failing, Failure, Step, Subject, Token
 use super::{
     Finding,
     Severity::{Critical, Info, Warning},
-    ShardFacts, count,
+    SeverityExt, ShardFacts, count,
     gaps::Gap,
     list,
 };
@@ -32,7 +32,7 @@ pub(super) fn check_shard(facts: &ShardFacts<'_>) -> impl Iterator<Item = Findin
             Some(bridge) if failing.verdict.is_conclusive => media(facts, bridge, failing.verdict.count),
             _ => finding(failing),
         };
-        if failing.is_outage { Finding { severity: Critical, is_shard_fault: true, ..finding } } else { finding }
+        if failing.is_outage { Finding { is_shard_fault: true, ..finding.with_severity(Critical) } } else { finding }
     })
 }
 

@@ -12,7 +12,7 @@ use router_core::shard_set::{Protection, Stricter};
 use super::{
     Finding, Settings,
     Severity::{Critical, Info, Warning},
-    ShardFacts,
+    SeverityExt, ShardFacts,
     gaps::{self, Gap},
 };
 

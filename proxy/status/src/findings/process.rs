@@ -8,7 +8,7 @@ use router_core::registry::NameConflict;
 use super::{
     CertificateRow, Facts, Finding, ProcessFacts,
     Severity::{Critical, Info, Warning},
-    count,
+    SeverityExt, count,
     gaps::Gap,
     joins, list,
 };

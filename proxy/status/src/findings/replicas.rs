@@ -10,6 +10,7 @@ use proxy_routing::replicas::{
 use super::{
     Facts, Finding,
     Severity::{Critical, Info, Warning},
+    SeverityExt,
     facts::ROOM_SETTINGS,
     list,
 };

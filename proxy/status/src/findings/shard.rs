@@ -10,7 +10,7 @@ use router_core::shard::ShardState;
 use super::{
     Facts, Finding, Settings,
     Severity::{Critical, Info, Warning},
-    ShardFacts, audit, gaps, joins, meeting,
+    SeverityExt, ShardFacts, audit, gaps, joins, meeting,
 };
 
 /// Grace period in which all replicas notice the same failure, and in which the first check results arrive.
@@ -28,8 +28,8 @@ pub(super) fn check(site: &Facts<'_>, found: &mut Vec<Finding>) {
         let is_replaced = has_working_shard && !keeps_people_out(facts);
 
         for mut finding in check_one(site.settings, facts, site.process.now_ms) {
-            if is_replaced && finding.is_shard_fault && finding.severity == Critical {
-                finding.severity = Warning;
+            if is_replaced && finding.is_shard_fault && finding.view.severity == Critical {
+                finding.view.severity = Warning;
             }
             found.push(finding);
         }
@@ -84,7 +84,7 @@ fn check_one(settings: &Settings, facts: &ShardFacts<'_>, now_ms: i64) -> impl I
 
     found.into_iter().map(move |finding| match finding.about(&shard.name) {
         finding if has_failed => finding.after(REMOVAL_DELAY),
-        finding if is_in_maintenance => Finding { severity: Info, ..finding },
+        finding if is_in_maintenance => finding.with_severity(Info),
         finding => finding,
     })
 }

@@ -1,8 +1,9 @@
-//! Combines the findings of all replicas into the verdict on the whole site.
+//! Combines the findings of all replicas into the diagnosis of the whole site.
 
+use proxy_api::status::{Diagnosis, FindingView, Severity};
 use serde::{Deserialize, Serialize};
 
-use super::{Finding, Severity, Verdict};
+use super::{Evaluation, summary};
 
 /// Maximum size of the findings that a replica sends, which must fit into a frame of the mesh.
 const MAX_SENT_BYTES: usize = 48 * 1024;
@@ -11,31 +12,33 @@ const MAX_SENT_BYTES: usize = 48 * 1024;
 #[derive(Debug, Deserialize, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 pub(crate) struct ReplicaStatus {
     name: String,
-    findings: Vec<Finding>,
+    findings: Vec<FindingView>,
 }
 
 impl ReplicaStatus {
     /// Takes the most severe problems that fit into a message.
-    pub(crate) fn new(name: String, verdict: &Verdict) -> Self {
+    pub(crate) fn new(name: String, own: &Evaluation) -> Self {
         let mut size = 0;
-        let fits = |finding: &&Finding| {
+        let fits = |finding: &&FindingView| {
             size += serde_json::to_vec(finding).map_or(0, |json| json.len());
             size <= MAX_SENT_BYTES
         };
 
-        let problems = verdict.findings.iter().filter(|it| it.severity != Severity::Info || it.pending);
+        let problems = own.findings.iter().map(|it| &it.view).filter(|it| is_problem(it));
         Self { name, findings: problems.take_while(fits).cloned().collect() }
     }
 }
 
-impl Verdict {
+impl Evaluation {
     /// Adds the problems of the other replicas. A problem that several report is listed once, at its highest severity.
-    pub(crate) fn with_peers(self, own_name: &str, mut peers: Vec<ReplicaStatus>) -> Self {
+    pub(crate) fn with_peers(self, own_name: &str, mut peers: Vec<ReplicaStatus>) -> Diagnosis {
+        // A severity of a later release cannot be ranked.
+        peers.retain(|peer| peer.findings.iter().all(|it| it.severity.is_known()));
         let replicas = 1 + peers.len();
         peers.sort();
 
-        let mut all = self.findings;
-        for problem in all.iter_mut().filter(|it| it.severity != Severity::Info || it.pending) {
+        let mut all: Vec<_> = self.findings.into_iter().map(|it| it.view).collect();
+        for problem in all.iter_mut().filter(|it| is_problem(it)) {
             problem.replicas.push(own_name.into());
         }
 
@@ -47,18 +50,30 @@ impl Verdict {
 
         all.iter_mut().filter(|it| it.replicas.len() == replicas).for_each(|it| it.replicas.clear());
         all.sort();
-        Self { survival: self.survival, ..Self::new(all, self.notes) }
+
+        let notes: Vec<_> = self.notes.into_iter().map(|it| it.view).collect();
+        Diagnosis {
+            severity: all.first().map(|first| first.severity.clone()),
+            summary: summary(&all, &notes),
+            findings: Some(all),
+            notes,
+            survival: self.survival,
+        }
     }
 }
 
-fn add(all: &mut Vec<Finding>, replica: &str, finding: Finding) {
+fn is_problem(finding: &FindingView) -> bool {
+    finding.severity != Severity::Info || finding.pending
+}
+
+fn add(all: &mut Vec<FindingView>, replica: &str, finding: FindingView) {
     // Each replica can get another error from the same failed shard.
-    let is_same = |it: &&mut Finding| {
+    let is_same = |it: &&mut FindingView| {
         (&it.kind, &it.subjects) == (&finding.kind, &finding.subjects)
             && (it.cause == finding.cause || it.kind == "shard_down")
     };
     let Some(known) = all.iter_mut().find(is_same) else {
-        return all.push(Finding { replicas: vec![replica.into()], remote: true, ..finding });
+        return all.push(FindingView { replicas: vec![replica.into()], remote: true, ..finding });
     };
 
     known.replicas.push(replica.into());
@@ -73,18 +88,20 @@ mod tests {
         Severity::{Critical, Info, Warning},
         *,
     };
+    use crate::findings::{Finding, SeverityExt};
 
-    fn verdict(findings: &[(Severity, &str)]) -> Verdict {
-        Verdict::new(findings.iter().map(|(severity, cause)| severity.finding("k", *cause, "")).collect(), Vec::new())
+    fn evaluation(findings: &[(Severity, &str)]) -> Evaluation {
+        let findings = findings.iter().map(|(severity, cause)| severity.finding("k", *cause, "")).collect();
+        Evaluation { findings, ..Evaluation::default() }
     }
 
     #[test]
     fn each_problem_is_listed_once_with_the_replicas_that_report_it() {
-        let peer = verdict(&[(Critical, "shared"), (Warning, "there"), (Info, "detail")]);
-        let own = verdict(&[(Warning, "here"), (Warning, "shared")]);
+        let peer = evaluation(&[(Critical, "shared"), (Warning, "there"), (Info, "detail")]);
+        let own = evaluation(&[(Warning, "here"), (Warning, "shared")]);
 
         let site = own.with_peers("a", vec![ReplicaStatus::new("b".into(), &peer)]);
-        let listed: Vec<_> = site.findings.iter().map(|it| (&*it.cause, it.replicas.concat(), it.remote)).collect();
+        let listed: Vec<_> = site.findings().iter().map(|it| (&*it.cause, it.replicas.concat(), it.remote)).collect();
 
         assert_eq!(site.summary, "1 critical problem, 2 warnings");
         assert_eq!(
@@ -95,18 +112,27 @@ mod tests {
 
     #[test]
     fn failed_shard_is_one_problem_even_if_the_replicas_get_different_errors() {
-        let down = |cause| Verdict::new(vec![Finding::shard_fault("shard_down", cause, "")], Vec::new());
+        let down = |cause| Evaluation {
+            findings: vec![Finding::shard_fault("shard_down", cause, "")],
+            ..Evaluation::default()
+        };
 
         let site = down("no route").with_peers("a", vec![ReplicaStatus::new("b".into(), &down("timeout"))]);
         assert_eq!(site.summary, "1 critical problem");
     }
 
     #[test]
+    fn peer_with_an_unknown_severity_is_ignored() {
+        let peer = ReplicaStatus::new("b".into(), &evaluation(&[("fatal".into(), "there")]));
+        assert_eq!(evaluation(&[]).with_peers("a", vec![peer]).severity, None);
+    }
+
+    #[test]
     fn most_severe_problems_fit_into_a_frame() {
         let long = "x".repeat(1000);
-        let findings = [[(Critical, "first")].as_slice(), &[(Warning, long.as_str()); 100]].concat();
+        let findings = [[(Critical, "first")].as_slice(), &vec![(Warning, long.as_str()); 100]].concat();
 
-        let json = serde_json::to_string(&ReplicaStatus::new("a".into(), &verdict(&findings))).unwrap();
+        let json = serde_json::to_string(&ReplicaStatus::new("a".into(), &evaluation(&findings))).unwrap();
         assert!(json.contains("first") && json.len() < proxy_routing::replicas::mesh::MAX_URGENT_BYTES);
     }
 }

@@ -4,33 +4,20 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use proxy_api::status::Survival;
 use proxy_base::prediction::{Prediction, Reason};
 use proxy_config::Login;
 use router_core::{shard::ShardState, shard_set::Shard};
-use serde::Serialize;
 
 use super::{
-    Facts, Finding, Forecast,
+    Facts, Finding,
     Severity::Info,
-    ShardFacts, count,
+    ShardFacts, count, forecast,
     gaps::{self, Gap},
     list,
 };
 
 const RESTART: &str = "a restart of Prosody or Jicofo";
-
-#[derive(Debug, Serialize)]
-pub(super) struct Survival {
-    /// `null` if nothing is known to be missing, but the shards are not checked.
-    survives: Option<bool>,
-    missing: Vec<String>,
-    /// The result as one line.
-    text: String,
-    prediction: Option<Forecast>,
-    /// Why clients that are asked to rejoin may not arrive.
-    #[serde(skip)]
-    pub(super) obstacle: Option<Reason>,
-}
 
 /// Returns whether a shard would take rooms if the others failed. A slow one does so only then.
 pub(crate) fn is_destination(shard: &Shard) -> bool {
@@ -40,8 +27,8 @@ pub(crate) fn is_destination(shard: &Shard) -> bool {
     shard.can_start_meetings() || shard.is_last_resort() || is_only_slow
 }
 
-/// `findings` are those of all other rules.
-pub(super) fn assess(facts: &Facts<'_>, findings: &[Finding]) -> Option<Survival> {
+/// Returns the result, and why clients that are asked to rejoin may not arrive. `findings` are those of all other rules.
+pub(super) fn assess(facts: &Facts<'_>, findings: &[Finding]) -> Option<(Survival, Option<Reason>)> {
     if facts.settings.sources.is_empty() {
         return None;
     }
@@ -65,7 +52,7 @@ pub(super) fn assess(facts: &Facts<'_>, findings: &[Finding]) -> Option<Survival
         obstacle.into_iter().for_each(|obstacle| prediction.obstruct(obstacle));
 
         let event = if has_second_shard { "the loss of their shard" } else { RESTART };
-        Forecast::new(&prediction, &format!("After {event}"))
+        forecast(&prediction, &format!("After {event}"))
     });
 
     let is_checked = facts.shards.iter().all(|it| it.shard.state == ShardState::Down || it.assessment.is_some());
@@ -79,7 +66,7 @@ pub(super) fn assess(facts: &Facts<'_>, findings: &[Finding]) -> Option<Survival
         let need = if facts.settings.jitsi.is_some() { "a result of the meeting check" } else { "the jitsi section" };
         (None, format!("Whether a meeting would survive the loss of its shard is unknown without {need}."))
     };
-    Some(Survival { survives, missing, text, prediction, obstacle })
+    Some((Survival { survives, missing, text, prediction }, obstacle))
 }
 
 /// Returns the gaps, each with the shards that have it. A gap of the whole site names none.
@@ -96,7 +83,7 @@ fn find_gaps<'a>(
     ];
 
     let of_site = conditions.into_iter().filter_map(|(gap, applies)| applies.then_some(gap));
-    let of_findings = findings.iter().filter(|it| it.severity != Info).filter_map(|it| it.gap);
+    let of_findings = findings.iter().filter(|it| it.view.severity != Info).filter_map(|it| it.gap);
     let mut gaps: BTreeMap<_, _> = of_site.chain(of_findings).map(|gap| (gap, Vec::new())).collect();
 
     for shard in &facts.shards {

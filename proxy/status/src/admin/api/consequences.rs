@@ -11,10 +11,11 @@ use axum::{
     extract::{Query, State, rejection::QueryRejection},
     http::StatusCode,
 };
-use serde::{Deserialize, Serialize};
+use proxy_api::consequences::Consequences;
+use serde::Deserialize;
 
 use super::{ApiError, rooms::Room, shards};
-use crate::{admin::AdminState, findings::Forecast};
+use crate::admin::AdminState;
 
 /// An operator action that can be previewed.
 #[derive(Clone, Copy, Debug, Deserialize, PartialEq, Eq)]
@@ -45,32 +46,9 @@ pub(in crate::admin) struct ConsequencesQuery {
     weight: Option<u16>,
 }
 
-/// The predicted effect of an operator action.
-#[derive(Default, Serialize)]
-pub(in crate::admin) struct Consequences {
-    /// Number of affected rooms.
-    rooms: u32,
-    /// Number of affected participants, measured as open tunnels. An action on a shard counts the tunnels of all
-    /// replicas, and an action on a room counts only those of this replica.
-    people: usize,
-    /// Whether the rooms that move keep their password, lobby, moderation and roles. It is absent if none would move.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    keeps_protection: Option<bool>,
-    /// What would happen to the participants of those rooms, on all replicas.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    prediction: Option<Forecast>,
-    /// The reason why the action would be refused.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    refusal: Option<String>,
-    /// Human-readable description of the effect.
-    text: String,
-}
-
-impl Consequences {
-    fn refuse(&mut self, reason: String) {
-        self.text = format!("This will be refused, because {reason}.");
-        self.refusal = Some(reason);
-    }
+fn refuse(preview: &mut Consequences, reason: String) {
+    preview.text = format!("This will be refused, because {reason}.");
+    preview.refusal = Some(reason);
 }
 
 /// `GET /v1/consequences?order=&shard=&room=`

@@ -4,8 +4,8 @@ use axum::{
     Json,
     extract::{Query, State, rejection::QueryRejection},
 };
-use proxy_base::events::Event;
-use serde::{Deserialize, Serialize};
+use proxy_api::events::EventList;
+use serde::Deserialize;
 
 use super::ApiError;
 use crate::admin::AdminState;
@@ -15,11 +15,6 @@ use crate::admin::AdminState;
 pub(in crate::admin) struct EventsQuery {
     #[serde(default)]
     after: u64,
-}
-
-#[derive(Serialize)]
-pub(in crate::admin) struct EventList {
-    events: Vec<Event>,
 }
 
 /// `GET /v1/events?after=ID`: lists the retained events with an ID greater than `ID`.

@@ -5,6 +5,7 @@ use axum::{
     extract::{Query, State, rejection::QueryRejection},
     http::StatusCode,
 };
+use proxy_api::rooms::{CandidateView, Explanation, Owner};
 use proxy_routing::replicas::Member;
 use router_core::{
     cluster::{ReplicaState, owner_of},
@@ -15,11 +16,11 @@ use router_core::{
     shard::{ShardName, ShardState},
     shard_set::{Shard, ShardSet},
 };
-use serde::{Deserialize, Serialize};
+use serde::Deserialize;
 
 use super::{
     ApiError,
-    rooms::{Room, RoomView},
+    rooms::{Room, room_view},
 };
 use crate::admin::AdminState;
 
@@ -32,58 +33,23 @@ pub(in crate::admin) struct ExplainQuery {
     room: String,
 }
 
-/// The placement of one room and the reasons for it.
-#[derive(Serialize)]
-pub(in crate::admin) struct Explanation {
-    key: RoomKey,
-    /// The normalised room name, or the room's key if the request identified the room by its key.
-    name: String,
-    /// The room's pin; `null` if the room has not been placed or the pin has expired.
-    pin: Option<RoomView>,
-    /// Shard that would receive the room's next request; `null` if no shard is eligible.
-    goes_to: Option<ShardName>,
-    why: String,
-    /// The room's placement preference.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    prefers: Option<Preference>,
-    /// The replica that places the room if it has no pin; `null` without a `cluster:` section.
-    owner: Option<Owner>,
-    /// Candidate shards in placement order, as if the room were new.
-    candidates: Vec<CandidateView>,
-}
-
-#[derive(Serialize)]
-struct Owner {
-    id: String,
-    address: std::net::SocketAddr,
-    /// Whether this is the replica that serves the request.
-    own: bool,
-}
-
-#[derive(Serialize)]
-struct CandidateView {
-    shard: ShardName,
-    rooms: u32,
-    /// Number of participants, with a minimum for each room.
-    load: u32,
-    /// The load at which the shard gets no more rooms.
-    bound: u64,
-    fits: bool,
-}
-
-impl CandidateView {
-    fn new(candidate: &Candidate, shards: &ShardSet, router: &Router) -> Option<Self> {
-        let Candidate { shard, load, bound } = *candidate;
-        let rooms = router.rooms_on(shard);
-        Some(Self { shard: shards.name(shard)?.clone(), rooms, load, bound, fits: candidate.fits() })
-    }
+fn candidate_view(candidate: &Candidate, shards: &ShardSet, router: &Router) -> Option<CandidateView> {
+    let Candidate { shard, load, bound } = *candidate;
+    let rooms = router.rooms_on(shard);
+    Some(CandidateView {
+        shard: shards.name(shard)?.to_string(),
+        rooms,
+        load: Some(load),
+        bound,
+        fits: candidate.fits(),
+    })
 }
 
 /// `GET /v1/explain?room=`: accepts a room path such as `tenant/room`, a full meeting URL, or a room key.
 pub(in crate::admin) async fn explain(
     State(state): State<AdminState>,
     query: Result<Query<ExplainQuery>, QueryRejection>,
-) -> Result<Json<Explanation>, ApiError> {
+) -> Result<Json<Explanation<Preference>>, ApiError> {
     let Query(query) = query?;
     let room = Room::resolve(&state, path_of(query.room.trim()))?.ok_or_else(|| {
         ApiError::new(StatusCode::BAD_REQUEST, "room must be a room name, such as tenant/room, or a room key")
@@ -102,18 +68,18 @@ pub(in crate::admin) async fn explain(
 
     let members = state.routing.cluster.as_ref().map(|cluster| cluster.view().members.clone()).unwrap_or_default();
     Ok(Json(Explanation {
-        key: room.key,
+        key: room.key.to_string(),
         name: room.text,
-        goes_to: preview,
+        goes_to: preview.map(String::from),
         why,
         prefers,
         owner: owner(room.key, &members),
         candidates: candidates
             .iter()
             .take(MAX_CANDIDATES)
-            .filter_map(|one| CandidateView::new(one, &shards, router))
+            .filter_map(|one| candidate_view(one, &shards, router))
             .collect(),
-        pin: found.map(|view| RoomView::new(room.key, view, &state)),
+        pin: found.map(|view| room_view(room.key, &view, &state)),
     }))
 }
 
@@ -121,7 +87,7 @@ fn owner(key: RoomKey, members: &[Member]) -> Option<Owner> {
     let ready = members.iter().filter(|member| member.state == ReplicaState::Ready);
     let id = owner_of(key, ready.map(|member| member.node.id))?;
     let member = members.iter().find(|member| member.node.id == id)?;
-    Some(Owner { id: id.to_string(), address: member.node.address, own: member.own })
+    Some(Owner { id: id.to_string(), address: member.node.address.to_string(), own: member.own })
 }
 
 /// Describes why the room stays on its shard, or how its next shard is chosen.

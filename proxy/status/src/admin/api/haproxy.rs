@@ -3,13 +3,16 @@
 use std::sync::Arc;
 
 use axum::{Json, extract::State, http::StatusCode};
-use proxy_haproxy::View;
+use proxy_api::{
+    haproxy::PeeringView,
+    status::{FindingView, Severity},
+};
 use proxy_routing::snapshot::SnapshotWriter;
 
 use super::ApiError;
 use crate::{
     admin::{AdminState, SAVE_TIMEOUT},
-    findings::{Finding, Severity},
+    findings::Finding,
 };
 
 /// The kinds of finding that put rooms at risk when traffic switches from HAProxy to Roompin, even if the finding is
@@ -17,24 +20,25 @@ use crate::{
 const BLOCKING_KINDS: [&str; 4] = ["closed", "not_listed", "not_ready", "replicas_apart"];
 
 /// `GET /v1/haproxy`
-pub(in crate::admin) async fn show(State(state): State<AdminState>) -> Result<Json<View>, ApiError> {
+pub(in crate::admin) async fn show(State(state): State<AdminState>) -> Result<Json<PeeringView>, ApiError> {
     let missing = || {
         ApiError::new(StatusCode::NOT_FOUND, "HAProxy peering is disabled: the configuration has no haproxy section")
     };
-    let mut view = View::clone(&state.haproxy.get().ok_or_else(missing)?.view());
+    let mut view = PeeringView::clone(&state.haproxy.get().ok_or_else(missing)?.view());
 
     let findings = state.monitor.lock().evaluate(&state).findings;
     let is_blocking = |it: &&Finding| {
-        let is_fault = it.is_shard_fault && it.severity != Severity::Info;
-        it.severity == Severity::Critical || is_fault || BLOCKING_KINDS.contains(&it.kind.as_ref())
+        let is_fault = it.is_shard_fault && it.view.severity != Severity::Info;
+        it.view.severity == Severity::Critical || is_fault || BLOCKING_KINDS.contains(&it.view.kind.as_str())
     };
-    view.obstacles.extend(findings.iter().filter(is_blocking).map(describe));
-    view.obstacles.extend(restart_obstacle(&state).await);
+    let obstacles = view.obstacles.get_or_insert_default();
+    obstacles.extend(findings.iter().filter(is_blocking).map(|it| describe(&it.view)));
+    obstacles.extend(restart_obstacle(&state).await);
 
     Ok(Json(view))
 }
 
-fn describe(Finding { subjects, cause, cure, .. }: &Finding) -> String {
+fn describe(FindingView { subjects, cause, cure, .. }: &FindingView) -> String {
     let subject = if subjects.is_empty() { "This replica".into() } else { subjects.join(", ") };
     format!("{subject}: {cause}. {cure}")
 }

@@ -1,13 +1,13 @@
 //! `/v1/media`: bridges and their flows.
 
 use axum::{Json, extract::State, http::StatusCode};
-use proxy_media::View;
+use proxy_api::media::MediaView;
 
 use super::ApiError;
 use crate::admin::AdminState;
 
 /// `GET /v1/media`
-pub(in crate::admin) async fn show(State(state): State<AdminState>) -> Result<Json<View>, ApiError> {
+pub(in crate::admin) async fn show(State(state): State<AdminState>) -> Result<Json<MediaView>, ApiError> {
     state.media().map(Json).ok_or_else(|| match state.media {
         Some(_) => ApiError::new(StatusCode::SERVICE_UNAVAILABLE, "no media is routed yet; see /readyz for the reason"),
         None => ApiError::new(StatusCode::NOT_FOUND, "no media is routed: the configuration has no media section"),

@@ -1,15 +1,9 @@
 //! `/v1/relays`: the servers of `tls.turn` and `tls.passthrough`.
 
 use axum::{Json, extract::State};
-use proxy_base::metrics::RelayStatus;
-use serde::Serialize;
+use proxy_api::media::RelayList;
 
 use crate::admin::AdminState;
-
-#[derive(Serialize)]
-pub(in crate::admin) struct RelayList {
-    relays: Vec<RelayStatus>,
-}
 
 /// `GET /v1/relays`
 pub(in crate::admin) async fn list(State(state): State<AdminState>) -> Json<RelayList> {

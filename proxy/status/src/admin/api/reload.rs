@@ -6,8 +6,7 @@ use axum::{
     http::StatusCode,
     response::{IntoResponse, Response},
 };
-use serde::Serialize;
-use serde_json::json;
+use proxy_api::reload::{AppliedReload, RefusedReload};
 use tokio::sync::oneshot;
 
 use super::ApiError;
@@ -18,18 +17,6 @@ pub(in crate::admin) const PATH: &str = "/v1/reload";
 /// A reload request to the main loop. It consists of the channel on which the main loop sends the result: the warnings
 /// on success, or the refusal.
 pub type ReloadRequest = oneshot::Sender<Result<Vec<String>, RefusedReload>>;
-
-/// The result of a refused reload, which has changed nothing. A file is applied completely or not at all, because a
-/// partly applied configuration is hard to reason about during an incident.
-#[derive(Clone, Debug, Serialize)]
-pub struct RefusedReload {
-    /// The errors, one per line.
-    pub error: String,
-    /// Next step for the operator.
-    pub advice: String,
-    /// Changed fields that only a restart or an in-place upgrade can apply.
-    pub restart_required: Vec<String>,
-}
 
 /// `POST /v1/reload`
 pub(in crate::admin) async fn reload(State(state): State<AdminState>) -> Result<Response, ApiError> {
@@ -42,8 +29,7 @@ pub(in crate::admin) async fn reload(State(state): State<AdminState>) -> Result<
     state.reloads.as_ref().ok_or_else(unavailable)?.send(request).await.map_err(|_| unavailable())?;
 
     Ok(match result.await.map_err(|_| unavailable())? {
-        Ok(warnings) if warnings.is_empty() => Json(json!({"applied": true})).into_response(),
-        Ok(warnings) => Json(json!({"applied": true, "warnings": warnings})).into_response(),
+        Ok(warnings) => Json(AppliedReload { applied: true, warnings }).into_response(),
         Err(refused) => (StatusCode::UNPROCESSABLE_ENTITY, Json(refused)).into_response(),
     })
 }

@@ -10,6 +10,7 @@ use axum::{
     extract::{State, rejection::JsonRejection},
     http::{StatusCode, Uri},
 };
+use proxy_api::rooms::{DeleteResponse, PinOutcome, PutBody, PutResponse, RoomView};
 use proxy_base::events::{Category, Severity};
 use proxy_routing::moves::Cause;
 use router_core::{
@@ -19,44 +20,24 @@ use router_core::{
     shard::{ShardName, ShardState},
     shard_set::ShardSet,
 };
-use serde::{Deserialize, Serialize};
 
 use super::{ApiError, shards};
 use crate::admin::AdminState;
 
-/// API representation of a room.
-#[derive(Serialize)]
-pub(in crate::admin) struct RoomView {
-    key: RoomKey,
-    /// Room name, known only while a tunnel is open and `admin.room_names` is set. The pin table stores only the key.
-    name: Option<String>,
-    shard: ShardName,
-    age_s: u64,
-    idle_s: u64,
-    /// Seconds until the pin expires; `null` while an open tunnel keeps it alive.
-    expires_in_s: Option<u64>,
-    tunnels: u32,
-    epoch: u32,
-    /// The replica that placed the room, as its `id` in `/v1/members`. That replica may have restarted since.
-    decider: String,
-}
-
-impl RoomView {
-    pub(super) fn new(key: RoomKey, view: PinView, state: &AdminState) -> Self {
-        let now = state.routing.clock.now();
-        let idle = now.since(view.pin.last_seen);
-        let remaining = state.routing.router.limits().0.saturating_sub(idle);
-        Self {
-            key,
-            name: state.routing.tunnels.name_of(key),
-            shard: view.pin.shard,
-            age_s: now.since(view.pin.created).as_secs(),
-            idle_s: idle.as_secs(),
-            expires_in_s: (view.tunnels == 0).then_some(remaining.as_secs()),
-            tunnels: view.tunnels,
-            epoch: view.pin.epoch,
-            decider: ReplicaId(view.pin.decider.process().0).to_string(),
-        }
+pub(super) fn room_view(key: RoomKey, view: &PinView, state: &AdminState) -> RoomView {
+    let now = state.routing.clock.now();
+    let idle = now.since(view.pin.last_seen);
+    let remaining = state.routing.router.limits().0.saturating_sub(idle);
+    RoomView {
+        key: key.to_string(),
+        name: state.routing.tunnels.name_of(key),
+        shard: view.pin.shard.to_string(),
+        age_s: now.since(view.pin.created).as_secs(),
+        idle_s: idle.as_secs(),
+        expires_in_s: (view.tunnels == 0).then_some(remaining.as_secs()),
+        tunnels: view.tunnels,
+        epoch: view.pin.epoch,
+        decider: ReplicaId(view.pin.decider.process().0).to_string(),
     }
 }
 
@@ -64,25 +45,7 @@ impl RoomView {
 pub(in crate::admin) async fn show(State(state): State<AdminState>, uri: Uri) -> Result<Json<RoomView>, ApiError> {
     let room = Room::from_uri(&state, &uri)?;
     let view = state.routing.router.lookup(room.key, state.routing.clock.now()).ok_or_else(|| room.not_pinned())?;
-    Ok(Json(RoomView::new(room.key, view, &state)))
-}
-
-#[derive(Deserialize)]
-#[serde(deny_unknown_fields)]
-pub(in crate::admin) struct PutBody {
-    shard: String,
-}
-
-/// Response body of a `PUT`.
-#[derive(Serialize)]
-pub(in crate::admin) struct PutResponse {
-    /// `made`, `moved` or `unchanged`.
-    outcome: &'static str,
-    /// The previous shard, if the room was moved.
-    from: Option<ShardName>,
-    /// Number of tunnels to other shards that are being closed so that their participants rejoin on the new shard.
-    tunnels_closing: usize,
-    room: RoomView,
+    Ok(Json(room_view(room.key, &view, &state)))
 }
 
 /// `PUT /v1/rooms/{room}`: pins the room to a shard, or moves it there.
@@ -106,21 +69,22 @@ pub(in crate::admin) async fn put(
     let to = after.by_name(shard.as_str()).ok_or_else(|| room.not_pinned())?.id;
 
     let (tunnels_closing, from) = match outcome {
-        Outcome::Moved { from } => {
-            (state.routing.moves.record(Some(room.key), from, to, Cause::Operator), after.name(from).cloned())
-        }
+        Outcome::Moved { from } => (
+            state.routing.moves.record(Some(room.key), from, to, Cause::Operator),
+            after.name(from).map(ShardName::to_string),
+        ),
         Outcome::Found | Outcome::Made => {
             state.routing.metrics.decided(Decision { shard: to, outcome });
             (state.routing.tunnels.close_room(room.key, Some(to)), None)
         }
     };
     let outcome = match outcome {
-        Outcome::Found => "unchanged",
-        Outcome::Made => "made",
-        Outcome::Moved { .. } => "moved",
+        Outcome::Found => PinOutcome::Unchanged,
+        Outcome::Made => PinOutcome::Made,
+        Outcome::Moved { .. } => PinOutcome::Moved,
     };
 
-    tracing::info!(room = %room.key, %shard, outcome, tunnels_closing, "an operator pinned a room");
+    tracing::info!(room = %room.key, %shard, outcome = outcome.as_str(), tunnels_closing, "an operator pinned a room");
     let action = match &from {
         Some(from) => format!("moved room {} from {from} to {shard}", short_key(room.key)),
         None => format!("pinned room {} to {shard}", short_key(room.key)),
@@ -128,7 +92,7 @@ pub(in crate::admin) async fn put(
     state.routing.events.record(Category::Order, Severity::Info, Some(&shard), format!("an operator {action}"));
 
     let view = state.routing.router.lookup(room.key, now).ok_or_else(|| room.not_pinned())?;
-    Ok(Json(PutResponse { outcome, from, tunnels_closing, room: RoomView::new(room.key, view, &state) }))
+    Ok(Json(PutResponse { outcome, from, tunnels_closing, room: room_view(room.key, &view, &state) }))
 }
 
 /// Fails with the reason and the cure if a room on the shard `from` must not be pinned to the shard `to`.
@@ -154,16 +118,6 @@ pub(super) fn check_move(shards: &ShardSet, from: Option<&ShardName>, to: &Shard
     Err(format!("shard {to} accepts no new rooms: {}; choose another shard, or {cure}", target.why))
 }
 
-/// Response body of a `DELETE`.
-#[derive(Serialize)]
-pub(in crate::admin) struct DeleteResponse {
-    key: RoomKey,
-    /// The shard that the room was pinned to.
-    shard: ShardName,
-    /// Number of tunnels being closed so that no participant stays on the old shard when the room is placed again.
-    tunnels_closing: usize,
-}
-
 /// `DELETE /v1/rooms/{room}`: deletes the pin. The next request places the room again.
 pub(in crate::admin) async fn delete(
     State(state): State<AdminState>,
@@ -182,7 +136,7 @@ pub(in crate::admin) async fn delete(
     let text = format!("an operator unpinned room {} from {}", short_key(room.key), before.pin.shard);
     state.routing.events.record(Category::Order, Severity::Info, Some(&before.pin.shard), text);
 
-    Ok(Json(DeleteResponse { key: room.key, shard: before.pin.shard, tunnels_closing }))
+    Ok(Json(DeleteResponse { key: room.key.to_string(), shard: before.pin.shard.into(), tunnels_closing }))
 }
 
 /// Returns a prefix of the key that is long enough to distinguish rooms and to search for one.

@@ -1,6 +1,6 @@
 //! `/v1/shards`: the state of each shard according to every source, and operator overrides.
 
-use std::{net::SocketAddr, num::NonZeroU32};
+use std::num::NonZeroU32;
 
 use axum::{
     Json,
@@ -10,192 +10,102 @@ use axum::{
     },
     http::StatusCode,
 };
+use proxy_api::shards::{AgentView, MeetingCheck, ShardList, ShardView, WeightBody};
 use proxy_base::{
     events::{Category, Severity},
-    metrics::{Direction, RecentStatus},
+    metrics::Direction,
 };
-use proxy_meetings::{meeting_check::MeetingCheck, shard_module::Status};
 use router_core::{
     agent_check::{AgentAdmin, AgentWeight, MAX_WEIGHT},
     registry::ShardInput,
-    shard::{Label, ShardName, ShardState},
+    shard::{ShardName, ShardState},
     shard_set::{Fitness, ReportedAgentState, Shard, ShardSet, Stricter},
 };
-use serde::{Deserialize, Serialize};
+use serde::Deserialize;
 
 use super::ApiError;
-use crate::admin::{
-    AdminState,
-    evacuation::{self, Evacuation},
+use crate::{
+    admin::{
+        AdminState,
+        evacuation::{self, Evacuation},
+    },
+    variant_name,
 };
 
-/// API representation of a shard.
-#[derive(Serialize)]
-pub(in crate::admin) struct ShardView {
-    name: ShardName,
-    /// Effective state: the most restrictive of `discovery`, `operator`, `health` and `agent`.
-    state: ShardState,
-    why: String,
-    discovery: ShardState,
-    operator: Option<ShardState>,
-    health: ShardState,
-    /// Latest report from the shard's agent; `null` if there has been none.
-    agent: Option<AgentView>,
-    /// Effective weight in hundredths: a configured weight of 1 is 100.
-    weight: u32,
-    /// Operator override of the configured weight, if any.
-    operator_weight: Option<u16>,
-    addresses: Vec<SocketAddr>,
-    agent_port: Option<u16>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    release: Option<Label>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    region: Option<Label>,
-    source: String,
-    present: bool,
-    /// The state of the connection to the shard module, if it is configured.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    module: Option<Status>,
-    /// The result of this replica's meeting check, if that is enabled.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    meeting_check: Option<CheckView>,
-    /// A shard in service whose stricter login keeps new rooms from this one.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    stricter_shard: Option<ShardName>,
-    /// Whether this replica is evacuating the shard.
-    #[serde(skip_serializing_if = "std::ops::Not::not")]
-    evacuating: bool,
-    /// The maximum number of participants that this replica's evacuation moves per second.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    evacuation_rate: Option<u32>,
-    /// Whether another replica is evacuating the shard.
-    #[serde(skip_serializing_if = "std::ops::Not::not")]
-    evacuating_elsewhere: bool,
-    /// Why this replica's latest evacuation of the shard has stopped early.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    evacuation_error: Option<String>,
-    /// Why the change that this responds to has not been saved to disk. It is in effect nevertheless.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    save_error: Option<String>,
-    rooms: u32,
-    /// Open tunnels on this replica.
-    tunnels: usize,
-    /// Open tunnels on all replicas, at most one second out of date.
-    tunnels_in_cluster: usize,
-    /// Requests and upgrades on this replica that are waiting for a connection slot.
-    queued: i64,
-    /// Bytes relayed by this replica's tunnels since the process started or the shard was added.
-    bytes_to_shard: u64,
-    bytes_to_client: u64,
-    #[serde(flatten)]
-    lately: RecentStatus,
+fn shard_view(state: &AdminState, shard: &Shard) -> ShardView {
+    view_with_tunnels(state, shard, state.routing.tunnels.open_on(shard.id))
 }
 
-/// API representation of the meeting check's result for a shard.
-#[derive(Serialize)]
-#[serde(tag = "result", rename_all = "lowercase")]
-enum CheckView {
-    /// The check has not finished yet, or has timed out.
-    Pending,
-    Passed,
-    Failed {
-        fault: String,
-    },
-}
+/// Like [`shard_view`], for a caller that has already counted this replica's tunnels to the shard.
+fn view_with_tunnels(state: &AdminState, shard: &Shard, tunnels: usize) -> ShardView {
+    let counters = state.routing.metrics.shard(shard.id);
+    let recent = counters.recent_status();
+    let evacuation = state.evacuations.state(&shard.name);
 
-impl CheckView {
-    fn new(check: &MeetingCheck, shard: &ShardName) -> Self {
-        let Some(assessment) = check.assessment(shard) else { return Self::Pending };
-
-        if !assessment.faults.is_empty() {
-            Self::Failed { fault: assessment.describe_faults() }
-        } else if assessment.seen.is_slow() {
-            Self::Pending
-        } else {
-            Self::Passed
-        }
+    ShardView {
+        name: shard.name.to_string(),
+        state: shard.state.as_str().into(),
+        why: shard.why.clone(),
+        discovery: shard.discovery.as_str().into(),
+        operator: shard.operator.map(|state| state.as_str().into()),
+        health: shard.health.as_str().into(),
+        agent: shard.agent.as_ref().map(agent_view),
+        weight: Some(shard.weight),
+        operator_weight: shard.ordered_weight,
+        addresses: Some(shard.addresses.iter().map(ToString::to_string).collect()),
+        agent_port: shard.agent_port,
+        release: shard.labels.release.clone().map(String::from),
+        region: shard.labels.region.clone().map(String::from),
+        source: shard.source.as_ref().into(),
+        present: Some(shard.present),
+        module: state.modules.status(&shard.name).map(variant_name),
+        meeting_check: state.meeting_check.is_enabled().then(|| check_result(state, &shard.name)),
+        stricter_shard: match &shard.stricter {
+            Some(Stricter::Shard(name)) => Some(name.to_string()),
+            Some(Stricter::Configuration) | None => None,
+        },
+        evacuating: matches!(evacuation, Some(Evacuation::Running { .. })),
+        evacuation_rate: state.evacuations.rate(&shard.name),
+        evacuating_elsewhere: evacuation::runs_elsewhere(&state.routing, shard),
+        evacuation_error: match evacuation {
+            Some(Evacuation::Stopped { reason }) => Some(reason),
+            Some(Evacuation::Running { .. }) | None => None,
+        },
+        save_error: None,
+        rooms: Some(state.routing.router.rooms_on(shard.id).into()),
+        tunnels: Some(tunnels as u64),
+        tunnels_in_cluster: Some(tunnels_in_cluster(state, shard).unwrap_or(tunnels) as u64),
+        queued: counters.queued.get(),
+        bytes_to_shard: counters.tunnel_bytes.get(Direction::ToShard).get(),
+        bytes_to_client: counters.tunnel_bytes.get(Direction::ToClient).get(),
+        since_ms: recent.since_ms,
+        last_check: recent.last_check,
     }
 }
 
-/// API representation of an agent's report.
-#[derive(Serialize)]
-struct AgentView {
-    /// A percentage of the configured weight, such as `50%`, or an absolute weight, such as `20`.
-    weight: Option<String>,
-    /// `ready`, `drain` or `maint`.
-    admin: Option<&'static str>,
-    /// The reason, if the agent reports the shard as down.
-    down: Option<String>,
-}
+fn check_result(state: &AdminState, shard: &ShardName) -> MeetingCheck {
+    let Some(assessment) = state.meeting_check.assessment(shard) else { return MeetingCheck::Pending };
 
-impl AgentView {
-    fn new(report: &ReportedAgentState) -> Self {
-        let weight = report.weight.map(|weight| match weight {
-            AgentWeight::Percent(percent) => format!("{percent}%"),
-            AgentWeight::Absolute(weight) => weight.to_string(),
-        });
-        let admin = report.admin.map(|admin| match admin {
-            AgentAdmin::Ready => "ready",
-            AgentAdmin::Drain => "drain",
-            AgentAdmin::Maint => "maint",
-        });
-        Self { weight, admin, down: report.down.clone() }
+    if !assessment.faults.is_empty() {
+        MeetingCheck::Failed { fault: assessment.describe_faults() }
+    } else if assessment.seen.is_slow() {
+        MeetingCheck::Pending
+    } else {
+        MeetingCheck::Passed
     }
 }
 
-#[derive(Serialize)]
-pub(in crate::admin) struct ShardList {
-    shards: Vec<ShardView>,
-}
-
-impl ShardView {
-    fn new(shard: &Shard, state: &AdminState) -> Self {
-        Self::with_tunnels(shard, state, state.routing.tunnels.open_on(shard.id))
-    }
-
-    /// Like [`Self::new`], for a caller that has already counted this replica's tunnels to the shard.
-    fn with_tunnels(shard: &Shard, state: &AdminState, tunnels: usize) -> Self {
-        let counters = state.routing.metrics.shard(shard.id);
-        let evacuation = state.evacuations.state(&shard.name);
-        Self {
-            name: shard.name.clone(),
-            state: shard.state,
-            why: shard.why.clone(),
-            discovery: shard.discovery,
-            operator: shard.operator,
-            health: shard.health,
-            agent: shard.agent.as_ref().map(AgentView::new),
-            weight: shard.weight,
-            operator_weight: shard.ordered_weight,
-            addresses: shard.addresses.to_vec(),
-            agent_port: shard.agent_port,
-            release: shard.labels.release.clone(),
-            region: shard.labels.region.clone(),
-            source: shard.source.as_ref().into(),
-            present: shard.present,
-            module: state.modules.status(&shard.name),
-            meeting_check: state.meeting_check.is_enabled().then(|| CheckView::new(&state.meeting_check, &shard.name)),
-            stricter_shard: match &shard.stricter {
-                Some(Stricter::Shard(name)) => Some(name.clone()),
-                Some(Stricter::Configuration) | None => None,
-            },
-            evacuating: matches!(evacuation, Some(Evacuation::Running { .. })),
-            evacuation_rate: state.evacuations.rate(&shard.name),
-            evacuating_elsewhere: evacuation::runs_elsewhere(&state.routing, shard),
-            evacuation_error: match evacuation {
-                Some(Evacuation::Stopped { reason }) => Some(reason),
-                Some(Evacuation::Running { .. }) | None => None,
-            },
-            save_error: None,
-            rooms: state.routing.router.rooms_on(shard.id),
-            tunnels,
-            tunnels_in_cluster: tunnels_in_cluster(state, shard).unwrap_or(tunnels),
-            queued: counters.queued.get(),
-            bytes_to_shard: counters.tunnel_bytes.get(Direction::ToShard).get(),
-            bytes_to_client: counters.tunnel_bytes.get(Direction::ToClient).get(),
-            lately: counters.recent_status(),
-        }
-    }
+fn agent_view(report: &ReportedAgentState) -> AgentView {
+    let weight = report.weight.map(|weight| match weight {
+        AgentWeight::Percent(percent) => format!("{percent}%"),
+        AgentWeight::Absolute(weight) => weight.to_string(),
+    });
+    let admin = report.admin.map(|admin| match admin {
+        AgentAdmin::Ready => "ready",
+        AgentAdmin::Drain => "drain",
+        AgentAdmin::Maint => "maint",
+    });
+    AgentView { weight, admin: admin.map(String::from), down: report.down.clone() }
 }
 
 /// Returns the number of open tunnels to a shard, summed over all replicas. The count is at most one second old.
@@ -213,8 +123,8 @@ fn tunnels_in_cluster(state: &AdminState, shard: &Shard) -> Option<usize> {
 pub(in crate::admin) async fn list(State(state): State<AdminState>) -> Json<ShardList> {
     let shards = state.routing.router.shards();
     let open = state.routing.tunnels.open_by_shard();
-    let view = |shard: &Shard| ShardView::with_tunnels(shard, &state, open.get(&shard.id).copied().unwrap_or(0));
-    Json(ShardList { shards: shards.iter().map(view).collect() })
+    let view = |shard: &Shard| view_with_tunnels(&state, shard, open.get(&shard.id).copied().unwrap_or(0));
+    Json(ShardList { shards: Some(shards.iter().map(view).collect()) })
 }
 
 /// `POST /v1/shards/{name}/{order}`: overrides the shard's state until `ready` clears it.
@@ -252,7 +162,7 @@ pub(in crate::admin) async fn order(
     state.routing.events.record(Category::Order, Severity::Info, Some(&shard.name), text);
 
     let save_error = state.save_overrides().await;
-    Ok(Json(ShardView { save_error, ..ShardView::new(shard, &state) }))
+    Ok(Json(ShardView { save_error, ..shard_view(&state, shard) }))
 }
 
 #[derive(Deserialize)]
@@ -277,7 +187,7 @@ pub(in crate::admin) async fn evacuate(
     // is draining the shard, an override would outlive the shard and affect the next one with the same name.
     let Json(view) = match (shard.operator, shard.discovery) {
         (None, ShardState::Ready) => order(State(state.clone()), Path((name, "drain".into()))).await?,
-        _ => Json(ShardView::new(shard, &state)),
+        _ => Json(shard_view(&state, shard)),
     };
 
     state.evacuations.start(&state.routing, state.modules.clone(), &state.updates, shard.name.clone(), rate);
@@ -311,13 +221,6 @@ pub(super) fn successors<'a>(shards: &'a ShardSet, shard: &Shard) -> Vec<&'a Sha
     let draining = shards.iter().filter(|other| other.id != shard.id && other.state == ShardState::Draining);
     let is_barred = |other: &Shard| other.fitness.is_unverified() || other.stricter == Some(Stricter::Configuration);
     draining.filter(|other| !other.is_withdrawn() && !is_barred(other)).collect()
-}
-
-/// Request body for setting a weight.
-#[derive(Deserialize)]
-#[serde(deny_unknown_fields)]
-pub(in crate::admin) struct WeightBody {
-    weight: u16,
 }
 
 /// `PUT /v1/shards/{name}/weight`: overrides the configured weight until it is reset.
@@ -358,7 +261,7 @@ async fn set_weight(state: &AdminState, name: &str, weight: Option<u16>) -> Resu
     state.routing.events.record(Category::Order, Severity::Info, Some(&shard.name), text);
 
     let save_error = state.save_overrides().await;
-    Ok(Json(ShardView { save_error, ..ShardView::new(shard, state) }))
+    Ok(Json(ShardView { save_error, ..shard_view(state, shard) }))
 }
 
 /// Returns the name of a known shard, or an error with `status` that lists the known shards.

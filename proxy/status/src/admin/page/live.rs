@@ -102,7 +102,7 @@ impl Live {
 impl Sent {
     /// Computes the next update, which contains only what changed since the previous one.
     fn next_update(&mut self, state: &AdminState) -> String {
-        let view = PageView::new(state, state.publish_verdict());
+        let view = PageView::new(state, state.publish_diagnosis());
         let before = std::mem::replace(&mut self.at_ms, state.routing.clock.now().0);
         let seconds = Duration::from_millis(self.at_ms.saturating_sub(before)).as_secs_f64();
 
@@ -114,7 +114,7 @@ impl Sent {
         }
         self.ticks += 1;
 
-        push_if_changed(&mut text, "verdict", &mut self.verdict, json_of(&view.verdict));
+        push_if_changed(&mut text, "verdict", &mut self.verdict, json_of(&view.diagnosis));
         push_if_changed(&mut text, "own", &mut self.own, json_of(&view.own));
         push_if_changed(&mut text, "members", &mut self.members, json_of(&view.members));
         push_if_changed(&mut text, "media", &mut self.media, json_of(&view.media));

@@ -2,14 +2,16 @@
 
 use std::fmt::Write;
 
+use proxy_api::status::{Diagnosis, FindingView};
+
 use super::view::PageView;
-use crate::findings::{Finding, Verdict, list};
+use crate::findings::list;
 
 /// Renders the tables of shards, replicas, bridges, relayed connections and certificates.
 pub(super) fn tables(view: &PageView) -> String {
     let mut html =
         String::from("<p>Without JavaScript this page does not update itself; reload it to see the current state.</p>");
-    html.push_str(&findings(&view.verdict));
+    html.push_str(&findings(&view.diagnosis));
 
     // Writing to a String does not fail.
     if let Some(notice) = &view.refused_reload {
@@ -111,16 +113,16 @@ pub(super) fn tables(view: &PageView) -> String {
     html
 }
 
-fn findings(verdict: &Verdict) -> String {
-    let item = |finding: &Finding| {
-        let Finding { severity, subjects, cause, cure, replicas, link, .. } = finding;
+fn findings(diagnosis: &Diagnosis) -> String {
+    let item = |finding: &FindingView| {
+        let FindingView { severity, subjects, cause, cure, replicas, link, .. } = finding;
         let source = if replicas.is_empty() { String::new() } else { format!(" Reported by {}.", list(replicas)) };
         let text = escape(&format!("{} {}: {cause}. {cure}{source}", severity.as_str(), list(subjects)));
         format!("<li>{text} <a href=\"{}\">Explanation</a></li>", escape(link))
     };
 
-    let items: String = verdict.findings.iter().chain(&verdict.notes).map(item).collect();
-    format!("<h2>{}</h2><ul>{items}</ul>", verdict.summary)
+    let items: String = diagnosis.findings().iter().chain(&diagnosis.notes).map(item).collect();
+    format!("<h2>{}</h2><ul>{items}</ul>", diagnosis.summary)
 }
 
 fn escape(text: &str) -> String {

@@ -2,10 +2,13 @@
 
 use std::{net::SocketAddr, sync::atomic::Ordering};
 
-use proxy_base::metrics::{
-    Direction, JoinOutcome, Label as _, RecentStatus, RelayStatus, RequestOutcome, ShardMetrics,
+use proxy_api::{
+    media::{MediaView, RelayStatus},
+    reload::RefusedReload,
+    shards::LastCheck,
+    status::{CheckView, Diagnosis},
 };
-use proxy_media::View;
+use proxy_base::metrics::{Direction, JoinOutcome, Label as _, RequestOutcome, ShardMetrics};
 use proxy_routing::replicas::Member;
 use router_core::{
     cluster::ReplicaState,
@@ -14,17 +17,17 @@ use router_core::{
 use serde::Serialize;
 
 use crate::{
-    admin::{AdminState, RefusedReload, check_view::CheckView},
-    findings::{CertificateRow, Verdict},
+    admin::{AdminState, check_view::check_view},
+    findings::CertificateRow,
 };
 
 /// Everything that the status page shows, except trends and events.
 pub(super) struct PageView {
-    pub(super) verdict: Verdict,
+    pub(super) diagnosis: Diagnosis,
     pub(super) own: ProcessStatus,
     pub(super) shards: Vec<ShardRow>,
     pub(super) members: Vec<MemberRow>,
-    pub(super) media: Option<View>,
+    pub(super) media: Option<MediaView>,
     pub(super) relays: Vec<RelayStatus>,
     pub(super) certificates: Vec<CertificateRow>,
     pub(super) refused_reload: Option<ReloadNotice>,
@@ -71,8 +74,8 @@ pub(super) struct ShardRow {
     operator_weight: Option<u16>,
     /// Requests and upgrades that are waiting for a connection slot.
     queued: i64,
-    #[serde(flatten)]
-    lately: RecentStatus,
+    since_ms: u64,
+    last_check: Option<LastCheck>,
     check: CheckView,
     /// Bytes per second relayed by this replica's tunnels, summed over both directions.
     pub(super) traffic: f64,
@@ -111,12 +114,13 @@ pub(super) struct LinkRow {
 impl PageView {
     /// Captures the current state from counters, the shard set and the cluster view. The cost does not depend on the
     /// number of rooms or tunnels.
-    pub(super) fn new(state: &AdminState, verdict: Verdict) -> Self {
+    pub(super) fn new(state: &AdminState, diagnosis: Diagnosis) -> Self {
         let view = state.routing.cluster.as_ref().map(proxy_routing::replicas::ClusterHandle::view);
         let shards = state.routing.router.shards();
         let participants = state.participants();
         let row = |shard: &router_core::shard_set::Shard| {
             let counters = state.routing.metrics.shard(shard.id);
+            let recent = counters.recent_status();
             let here = u64::try_from(counters.tunnels_open.get()).unwrap_or(0);
             let cluster_tunnels = view.as_ref().map(|view| view.tunnels.get(&shard.name).copied().map_or(0, u64::from));
 
@@ -129,8 +133,9 @@ impl PageView {
                 weight: shard.weight,
                 operator_weight: shard.ordered_weight,
                 queued: counters.queued.get(),
-                lately: counters.recent_status(),
-                check: CheckView::new(state, shard, &participants),
+                since_ms: recent.since_ms,
+                last_check: recent.last_check,
+                check: check_view(state, shard, &participants),
                 traffic: 0.0,
                 rooms: state.routing.router.rooms_on(shard.id),
                 people: cluster_tunnels.unwrap_or(here),
@@ -142,7 +147,7 @@ impl PageView {
         };
 
         Self {
-            verdict,
+            diagnosis,
             own: ProcessStatus {
                 version: env!("CARGO_PKG_VERSION"),
                 started_ms: state.routing.clock.started().0,

@@ -6,7 +6,7 @@ use proxy_meetings::shard_module::{Loss, Status};
 use router_core::{room::RoomKey, shard::ShardName, shard_set::Shard};
 
 use super::Consequences;
-use crate::{admin::AdminState, findings::Forecast};
+use crate::{admin::AdminState, findings::forecast};
 
 const LOSSES: &str = "End-to-end encryption ends, and recordings are interrupted. Screen shares and the chat stay \
                       only in pages that rejoin with Roompin's script.";
@@ -23,10 +23,10 @@ pub(super) async fn describe_move(
     let scenario = Scenario { is_failure: false, room, from: Some(from.clone()), to: destinations };
 
     let mut prediction = state.predict(&scenario).await;
-    if let Some(obstacle) = state.monitor.lock().evaluate(state).obstacle() {
+    if let Some(obstacle) = state.monitor.lock().evaluate(state).obstacle {
         prediction.obstruct(obstacle);
     }
-    let forecast = Forecast::new(&prediction, "After the move");
+    let forecast = forecast(&prediction, "After the move");
 
     let mut rules = describe_rules(state, room, from, &scenario.to);
     if rules.is_ok() && !prediction.rooms_losing_rules.is_empty() {

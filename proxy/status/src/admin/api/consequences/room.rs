@@ -5,7 +5,7 @@ use router_core::{
     shard_set::{Shard, ShardSet},
 };
 
-use super::{Consequences, pluralize, protection::describe_move};
+use super::{Consequences, pluralize, protection::describe_move, refuse};
 use crate::admin::{
     AdminState,
     api::rooms::{Room, check_move},
@@ -33,7 +33,7 @@ pub(super) async fn preview_move(
     };
 
     if let Err(reason) = check_move(set, view.map(|view| &view.pin.shard), name) {
-        preview.refuse(reason);
+        refuse(&mut preview, reason);
     }
     preview
 }

@@ -5,7 +5,7 @@ use router_core::{
     shard_set::{Fitness, Shard, ShardSet},
 };
 
-use super::{Action, Consequences, pluralize, protection::describe_move};
+use super::{Action, Consequences, pluralize, protection::describe_move, refuse};
 use crate::admin::{
     AdminState,
     api::shards::{check_evacuation, participants_on, successors},
@@ -62,7 +62,7 @@ pub(super) async fn preview(
     if action == Action::Evacuate
         && let Err(reason) = check_evacuation(state, set, shard)
     {
-        preview.refuse(reason);
+        refuse(&mut preview, reason);
     }
     preview
 }

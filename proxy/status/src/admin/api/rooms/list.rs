@@ -13,13 +13,14 @@ use axum::{
     extract::{Query, State, rejection::QueryRejection},
     http::StatusCode,
 };
+use proxy_api::rooms::RoomList;
 use router_core::{
     room::{RoomKey, RoomName},
     router::PinView,
 };
-use serde::{Deserialize, Serialize};
+use serde::Deserialize;
 
-use super::{Room, RoomView};
+use super::{Room, room_view};
 use crate::admin::{
     AdminState,
     api::{ApiError, shards},
@@ -66,8 +67,8 @@ impl Sort {
 }
 
 /// A position in the list: the sort rank, with the key as tie-breaker. Formatted as `KEY` or `RANK-KEY`.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Deserialize, Serialize)]
-#[serde(try_from = "String", into = "String")]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Deserialize)]
+#[serde(try_from = "String")]
 struct PageCursor {
     rank: u64,
     key: RoomKey,
@@ -93,12 +94,6 @@ impl TryFrom<String> for PageCursor {
     }
 }
 
-impl From<PageCursor> for String {
-    fn from(cursor: PageCursor) -> Self {
-        cursor.to_string()
-    }
-}
-
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(in crate::admin) struct ListQuery {
@@ -108,15 +103,6 @@ pub(in crate::admin) struct ListQuery {
     sort: Sort,
     limit: Option<usize>,
     after: Option<PageCursor>,
-}
-
-#[derive(Serialize)]
-pub(in crate::admin) struct RoomList {
-    rooms: Vec<RoomView>,
-    /// Number of rooms that match `shard` and `search`, across all pages.
-    total: usize,
-    /// Value of `after` for the next page; `null` on the last page.
-    next: Option<PageCursor>,
 }
 
 /// `GET /v1/rooms?shard=&search=&sort=&limit=&after=`
@@ -244,8 +230,8 @@ fn page(
     }
 
     let cursors = first.into_sorted_vec();
-    let next = if more.get() { cursors.last().copied() } else { None };
+    let next = if more.get() { cursors.last().map(PageCursor::to_string) } else { None };
     // Look each room up again, and omit pins that were removed since the scan.
-    let view = |&PageCursor { key, .. }: &PageCursor| Some(RoomView::new(key, router.lookup(key, now)?, state));
+    let view = |&PageCursor { key, .. }: &PageCursor| Some(room_view(key, &router.lookup(key, now)?, state));
     RoomList { rooms: cursors.iter().filter_map(view).collect(), total: known_total.unwrap_or(total), next }
 }
