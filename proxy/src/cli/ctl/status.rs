@@ -34,9 +34,14 @@ pub(super) async fn run(
     let started = Instant::now();
     let deadline = started + wait.unwrap_or_default();
     let mut has_explained = false;
+    let mut refresh = true;
 
     let status = loop {
-        let result = client.get::<WithJson<StatusView>>("/v1/status?refresh=true").await;
+        let path = if refresh { "/v1/status?refresh=true" } else { "/v1/status" };
+        let result = client.get::<WithJson<StatusView>>(path).await;
+        // Another refresh would supersede the one in progress, so a slow check would never be up to date.
+        refresh = !result.as_ref().is_ok_and(|status| is_check_overdue(&status.diagnosis));
+
         let may_improve = match &result {
             Ok(status) => exit_code(&status.diagnosis) != 0 || is_pending(&status.diagnosis),
             Err(error) => matches!(error, CtlError::Unreachable { .. }),
@@ -79,6 +84,10 @@ fn exit_code(diagnosis: &Diagnosis) -> u8 {
 
 fn is_pending(diagnosis: &Diagnosis) -> bool {
     diagnosis.findings().iter().any(|finding| finding.pending)
+}
+
+fn is_check_overdue(diagnosis: &Diagnosis) -> bool {
+    diagnosis.findings().iter().any(|finding| finding.kind == "slow" && finding.pending)
 }
 
 /// Colours for the output. They only repeat what the text says.
