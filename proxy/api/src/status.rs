@@ -3,8 +3,8 @@
 use crate::{consequences::Forecast, shards::ShardState};
 
 responses! {
-    /// The findings, most severe first, and their summary. The comments of the fields of this type and of [`StatusView`]
-    /// are the rows of a table in the reference.
+    /// The findings, most severe first, and their summary. The comments of the fields of this type and of
+    /// [`StatusView`] are the rows of a table in the reference.
     pub struct Diagnosis {
         /// The highest severity, or `null` without findings, and a summary.
         pub severity: Option<Severity>,
@@ -27,8 +27,8 @@ responses! {
         pub replicas: usize,
         pub participants: Option<u64>,
         /// Each has `name`, `state`, `websocket`, `jicofo`, `bridges`, `login`, `media`, `module`, `participants` and
-        /// `jitsi`, where `null` means not checked. `joining` lists the [steps](meeting-check.md#steps-of-joining), with
-        /// `step`, `attempts`, `failures` and `state` (`ok`, `failing` or `untried`).
+        /// `jitsi`, where `null` means not checked. `joining` lists the [steps](meeting-check.md#steps-of-joining),
+        /// with `step`, `attempts`, `failures` and `state` (`ok`, `failing` or `untried`).
         pub shards: Vec<ShardStatus>,
     }
 

@@ -279,8 +279,8 @@ mod tests {
             Facts { settings: &Default::default(), process, shards: Vec::new(), replicas: None, prediction: None };
 
         let (mut evaluator, start) = (Evaluator::default(), Instant::now());
-        let summaries =
-            [0, 120, 180].map(|seconds| evaluator.evaluate(&facts, start + Duration::from_secs(seconds)).summary);
+        let evaluations = [0, 120, 180].map(|seconds| evaluator.evaluate(&facts, start + Duration::from_secs(seconds)));
+        let summaries = evaluations.map(|evaluation| evaluation.with_peers("own", Vec::new()).summary);
         assert_eq!(summaries, ["Healthy", "Healthy", "3 critical problems"]);
     }
 

@@ -27,7 +27,7 @@ pub(crate) fn is_destination(shard: &Shard) -> bool {
     shard.can_start_meetings() || shard.is_last_resort() || is_only_slow
 }
 
-/// Returns the result, and why clients that are asked to rejoin may not arrive. `findings` are those of all other rules.
+/// Also returns why clients that are asked to rejoin may not arrive. `findings` are those of the other rules.
 pub(super) fn assess(facts: &Facts<'_>, findings: &[Finding]) -> Option<(Survival, Option<Reason>)> {
     if facts.settings.sources.is_empty() {
         return None;
