@@ -17,7 +17,7 @@ pub(crate) use self::{
     tls::Handshake,
 };
 use self::{budgets::BudgetMetrics, relays::RelayMetrics, tls::TlsMetrics};
-pub use self::{refusal::FrontRefusal, relays::RelayStatus};
+pub use self::refusal::FrontRefusal;
 
 /// Histogram buckets for routing decisions, from 250 ns (a quarter of the latency budget for routing a known room) to
 /// 100 ms (a slow claim round trip).

@@ -1,12 +1,16 @@
 //! The media router's `roompin_media_*` metrics, and the same data for the admin API.
 
-use std::{collections::BTreeMap, net::SocketAddr, sync::Arc};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    net::SocketAddr,
+    sync::Arc,
+};
 
 use arc_swap::ArcSwapOption;
 use common::metrics::{Counters, IntCounter, IntGauge, Label, as_gauge};
+use proxy_api::media::{BridgeView, MediaView};
 use proxy_config::Media;
 use router_core::media::{BridgeName, Bridges, Census, Dropped, End};
-use serde::Serialize;
 
 const DIRECTIONS: [&str; 2] = ["to_bridge", "to_client"];
 const END_REASONS: [(End, &str); 4] = [
@@ -49,32 +53,10 @@ impl From<Dropped> for DropReason {
     }
 }
 
-/// State of the media router at its last sweep.
-#[derive(Clone, Debug, Serialize)]
-pub struct View {
-    listen: SocketAddr,
-    max_flows: usize,
-    pub bridges: Vec<BridgeView>,
-    dropped: BTreeMap<&'static str, u64>,
-}
-
-impl View {
-    /// Returns the number of packets that were dropped because a new flow was refused.
-    pub fn refused(&self) -> u64 {
-        let reasons = [DropReason::Full, DropReason::AskingFull, DropReason::NoPort];
-        reasons.iter().filter_map(|reason| self.dropped.get(reason.as_str())).sum()
-    }
-}
-
-#[derive(Clone, Debug, Serialize)]
-pub struct BridgeView {
-    pub name: BridgeName,
-    address: SocketAddr,
-    asking: usize,
-    pub open: usize,
-    resting: usize,
-    pub bytes_to_bridge: u64,
-    pub bytes_to_clients: u64,
+/// Returns the number of packets that were dropped because a new flow was refused.
+pub fn refused_packets(view: &MediaView) -> u64 {
+    let reasons = [DropReason::Full, DropReason::AskingFull, DropReason::NoPort];
+    reasons.iter().filter_map(|reason| view.dropped.get(reason.as_str())).sum()
 }
 
 common::metrics! {
@@ -87,7 +69,7 @@ common::metrics! {
         max_flows: IntGauge = "roompin_media_max_flows",
     } with {
         bridges: BridgeFamilies = BridgeFamilies::register,
-        view: ArcSwapOption<View>,
+        view: ArcSwapOption<MediaView>,
     }
 }
 
@@ -107,7 +89,7 @@ common::metrics! {
 
 impl MediaMetrics {
     /// Returns the latest state, or `None` until the router has started.
-    pub fn view(&self) -> Option<View> {
+    pub fn view(&self) -> Option<MediaView> {
         self.view.load().as_deref().cloned()
     }
 
@@ -120,15 +102,15 @@ impl MediaMetrics {
                 known.get_key_value(name).map(|(name, at)| self.record_bridge(name, *at, census))
             })
             .collect();
-        let dropped = DropReason::ALL.iter().map(|&reason| (reason.as_str(), self.drops.get(reason).get())).collect();
-        let view = View { listen: config.listen, max_flows: config.bounds.flows, bridges, dropped };
+        let dropped =
+            DropReason::ALL.iter().map(|&reason| (reason.as_str().into(), self.drops.get(reason).get())).collect();
+        let view = MediaView { listen: config.listen.to_string(), max_flows: config.bounds.flows, bridges, dropped };
         let before = self.view.swap(Some(Arc::new(view)));
 
-        let is_known =
-            |name: &BridgeName| known.get_key_value(name).is_some_and(|(known, _)| known.as_str() == name.as_str());
-        for gone in before.iter().flat_map(|view| &view.bridges).filter(|bridge| !is_known(&bridge.name)) {
+        let names: BTreeSet<_> = known.keys().map(BridgeName::as_str).collect();
+        for gone in before.iter().flat_map(|view| &view.bridges).filter(|bridge| !names.contains(&*bridge.name)) {
             // Autoscaling replaces bridges often, so their series would otherwise accumulate.
-            self.bridges.remove(&[gone.name.as_str()]);
+            self.bridges.remove(&[&gone.name]);
         }
     }
 
@@ -148,6 +130,6 @@ impl MediaMetrics {
         }
 
         let [bytes_to_bridge, bytes_to_clients] = metrics.bytes.map(|bytes| bytes.get());
-        BridgeView { name: name.clone(), address, asking, open, resting, bytes_to_bridge, bytes_to_clients }
+        BridgeView { name: name.as_str().into(), address: address.to_string(), asking, open, resting, bytes_to_bridge, bytes_to_clients }
     }
 }

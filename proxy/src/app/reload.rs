@@ -6,6 +6,7 @@ use std::{collections::BTreeSet, path::PathBuf, sync::Arc, time::Duration};
 
 use proxy_acme as acme;
 use proxy_acme::Acme;
+use proxy_api::reload::RefusedReload;
 use proxy_base::{
     events::{Category, Severity},
     liveness::TASKS,
@@ -22,7 +23,7 @@ use proxy_routing::{
         updates::{ShardUpdates, registry_settings},
     },
 };
-use proxy_status::admin::{AdminState, RefusedReload};
+use proxy_status::admin::AdminState;
 
 use super::metrics::LifecycleMetrics;
 

@@ -37,11 +37,12 @@ use axum::{
     routing::{get, post, put},
 };
 use parking_lot::Mutex;
+use proxy_api::{media::MediaView, reload::RefusedReload};
 use proxy_base::{liveness::TASKS, readiness::Readiness};
 use proxy_config::Config;
 use proxy_haproxy::HaproxyHandle;
 use proxy_http::metrics::HttpMetrics;
-use proxy_media::{MediaMetrics, View};
+use proxy_media::MediaMetrics;
 use proxy_meetings::{meeting_check::MeetingCheck, shard_module::Modules};
 use proxy_routing::{
     routing::Routing,
@@ -53,10 +54,7 @@ use tokio::{
     sync::{Semaphore, mpsc},
 };
 
-pub use self::api::{
-    explain::path_of,
-    reload::{RefusedReload, ReloadRequest},
-};
+pub use self::api::{explain::path_of, reload::ReloadRequest};
 use self::{
     api::ApiError,
     auth::Token,
@@ -226,7 +224,7 @@ impl AdminState {
         }
     }
 
-    fn media(&self) -> Option<View> {
+    fn media(&self) -> Option<MediaView> {
         self.media.as_ref()?.view()
     }
 

@@ -7,9 +7,9 @@ use common::{
     metrics::{Counters, IntGauge, Registry},
 };
 use parking_lot::Mutex;
+use proxy_api::media::RelayStatus;
 use proxy_base::log::LogThrottle;
 use proxy_config::Config;
-use serde::Serialize;
 
 label! {
     /// Result of connecting to the server of a relayed connection.
@@ -74,19 +74,6 @@ common::metrics! {
         error: Mutex<Option<String>>,
         failure_log: LogThrottle,
     }
-}
-
-/// Status of one server, for the admin API and the status page.
-#[derive(Serialize)]
-pub struct RelayStatus {
-    pub name: String,
-    pub address: String,
-    pub open: i64,
-    opened: u64,
-    pub failed: u64,
-    bytes_to_server: u64,
-    bytes_to_clients: u64,
-    pub error: Option<String>,
 }
 
 impl RelayMetrics {

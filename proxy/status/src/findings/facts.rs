@@ -7,8 +7,9 @@ use std::{
     time::Duration,
 };
 
+use proxy_api::media::RelayStatus;
 use proxy_config::{Config, Jitsi, Route, RouteAction};
-use proxy_http::metrics::{FrontRefusal, RelayStatus};
+use proxy_http::metrics::FrontRefusal;
 use proxy_meetings::{
     meeting_check::{Assessment, Audit, Obstacle, RejoinPolicy},
     shard_module::{Attendance, Health, ShardReport, Status},
