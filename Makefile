@@ -117,7 +117,7 @@ test-build: build-tools
 	@.ci/test/stage build $(CARGO) test --quiet --workspace $(ALL_TARGETS) --no-run
 
 test-unit: test-build
-	@.ci/test/stage 'generated files' $(TEST) --quiet --test proxy --test controller -- reference:: committed_crds
+	@.ci/test/stage 'generated files' $(TEST) --quiet --test settings --test proxy --test controller -- reference:: committed_crds
 	@.ci/test/stage 'API docs' $(TEST) --quiet --doc
 	@.ci/test/stage 'unit tests' $(TEST) --quiet --lib
 
@@ -213,9 +213,8 @@ lint: build-tools lint-other ## Check formatting, Clippy lints, API docs, depend
 	$(CARGO) clippy --workspace --test '*' -- -D warnings
 	RUSTDOCFLAGS="-D warnings -A rustdoc::private_intra_doc_links" $(CARGO) doc --workspace --no-deps --document-private-items --quiet
 
-reference: ## Regenerate the generated pages in docs/reference, and the configuration's JSON Schema
-	ROOMPIN_WRITE_EXPECTED=1 $(CARGO) test --package repository-checks fields::
-	ROOMPIN_WRITE_EXPECTED=1 $(CARGO) test --workspace --test proxy --test controller -- reference::
+reference: ## Regenerate the generated pages in docs/reference, and the configuration's JSON Schema and full example
+	ROOMPIN_WRITE_EXPECTED=1 $(CARGO) test --workspace --test settings --test proxy --test controller -- reference::
 
 manual: manual-tools ## Build the manual as a site in target/manual, and check its links
 	.ci/packaging/site/build

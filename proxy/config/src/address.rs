@@ -76,6 +76,17 @@ impl Field<'_> {
         }
     }
 
+    /// Like [`Self::host_address`], but refuses the proxy's own listen addresses.
+    pub(crate) fn server_address(&self) -> Result<Peer, String> {
+        let server = self.host_address()?;
+        if let Peer::Address(address) = server
+            && let Some(listen) = self.context.listen_addresses().find(|listen| loops_back_to(address, *listen))
+        {
+            return Err(format!("{address} is this proxy itself, which listens on {listen}"));
+        }
+        Ok(server)
+    }
+
     /// Parses the address of a DNS server. The port defaults to 53.
     pub(crate) fn dns_server(&self) -> Result<SocketAddr, String> {
         match parse_ip(self.text()?) {

@@ -6,10 +6,16 @@ use crate::{
     secret,
     secret::SecretError,
     section::{Field, Section},
+    setting::{Setting, kinds::scalar},
 };
 
 /// Secrets shorter than this cause a warning, because they can be guessed.
 const MIN_SECRET_BYTES: usize = 16;
+
+/// Declares the optional path of a secret file. `read` validates the file, and returns the secret's length.
+pub(crate) fn secret_file(read: fn(&Path) -> Result<usize, SecretError>) -> Setting<Option<PathBuf>> {
+    scalar().read_with(move |s, name| s.secret(name, read)).values("file")
+}
 
 impl Section<'_> {
     /// Reads the path of a secret file and validates the file with `read`, which returns the secret's length.

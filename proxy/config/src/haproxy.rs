@@ -2,35 +2,60 @@
 
 use std::net::SocketAddr;
 
+use ipnet::IpNet;
 use router_core::shard::ShardName;
 
-use crate::hosts::Peer;
+use crate::{
+    defaults,
+    hosts::Peer,
+    read::{
+        front::MAX_NETWORKS,
+        haproxy::{allowed_network, name, peer, server},
+    },
+    setting::{
+        kinds::{bind_address, boolean, choice, number, optional, optional_list, required, section_list},
+        settings,
+    },
+};
 
-/// The `haproxy` section: peering with HAProxy during a migration.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Haproxy {
-    /// Address on which to accept peer connections from HAProxy. Default `[::]:1024`.
-    pub listen: SocketAddr,
-    /// Name of this replica in HAProxy's `peers` section.
-    pub name: String,
-    /// Name of the stick table in the peers protocol, which is the backend's name.
-    pub table: String,
-    /// Format of the stick table's keys. Default: the room.
-    pub key: HaproxyKey,
-    /// Identifier of servers in the stick table (`srvkey`). Default: the server name.
-    pub server_key: HaproxyServerKey,
-    /// The HAProxy instances to peer with.
-    pub peers: Vec<HaproxyPeer>,
-    /// Explicit mapping for HAProxy servers that match no shard by name or address.
-    pub servers: Vec<HaproxyServer>,
-    /// Networks from which HAProxy may connect, because the peers protocol has no authentication. `None` admits
-    /// loopback and the addresses of `peers`.
-    pub allow: Option<Vec<ipnet::IpNet>>,
-    /// Whether to send HAProxy a stick table entry for each room that Roompin places. Default `true`. If `false`,
-    /// HAProxy and Roompin must not serve clients at the same time.
-    pub teach: bool,
-    /// Maximum number of stick table entries kept in memory. Default 250,000 (about 60 MB).
-    pub max_rooms: usize,
+const KEYS: [(&str, HaproxyKey); 2] = [("room", HaproxyKey::Room), ("tenant/room", HaproxyKey::TenantRoom)];
+const SERVER_KEYS: [(&str, HaproxyServerKey); 2] =
+    [("name", HaproxyServerKey::Name), ("addr", HaproxyServerKey::Address)];
+
+settings! {
+    /// The `haproxy` section: peering with HAProxy during a migration.
+    #[derive(Clone, Debug, PartialEq, Eq)]
+    pub struct Haproxy {
+        /// Address for connections from HAProxy.
+        pub listen: SocketAddr = bind_address(defaults::HAPROXY_LISTEN).haproxy("`peer`"),
+        /// Name of this replica in HAProxy's `peers` section. Each replica needs a different name.
+        pub name: String = required(name).unwrap_or_default().values("text").haproxy("`peer`").example("roompin-1"),
+        /// The backend that declares the stick table, or `section/name` for a table in a `peers` section.
+        pub table: String =
+            required(name).unwrap_or_default().values("text").haproxy("`stick-table`").example("jitsi-meet"),
+        /// Format of the table's keys. `room` is the unmodified `urlp(room)`. `tenant/room` is in lower case, with each
+        /// `%25` replaced by `%`.
+        pub key: HaproxyKey = choice(HaproxyKey::Room, KEYS).haproxy("`stick on`"),
+        /// How the table identifies servers. The proxy needs this setting only until HAProxy has sent an entry.
+        pub server_key: HaproxyServerKey = choice(HaproxyServerKey::Name, SERVER_KEYS).haproxy("`srvkey`"),
+        /// The HAProxy processes.
+        pub peers: Vec<HaproxyPeer> =
+            section_list(64, HaproxyPeer::manual, peer).default_text("required").haproxy("`peer`"),
+        /// Explicit [mapping of servers to shards](import.md#mapping-servers-to-shards).
+        // A server with the same name or address as its shard needs no mapping.
+        pub servers: Vec<HaproxyServer> = section_list(4096, ServerItem::manual, server),
+        /// Networks from which HAProxy may connect. The peers protocol has no authentication, so any host in them can
+        /// change where rooms are placed.
+        pub allow: Option<Vec<IpNet>> = optional_list(MAX_NETWORKS, allowed_network)
+            .values("networks")
+            .default_text("loopback, and the addresses in `peers`")
+            .example("[10.0.0.5]"),
+        /// Sends HAProxy the rooms that Roompin places. If `false`, the two proxies must not serve clients at once.
+        pub teach: bool = boolean(true).rare(),
+        /// Maximum number of tracked rooms from the stick table, at about 250 bytes each.
+        // The default exceeds the size of the largest known stick table, which has 200,000 entries.
+        pub max_rooms: usize = number(250_000, 1..=10_000_000).haproxy("`size`").rare(),
+    }
 }
 
 /// Format of the keys in HAProxy's stick table.
@@ -51,13 +76,16 @@ pub enum HaproxyServerKey {
     Address,
 }
 
-/// One HAProxy instance (`haproxy.peers[]`).
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct HaproxyPeer {
-    /// Name of the instance in its own `peers` section.
-    pub name: String,
-    /// Address to connect to; `None` waits for HAProxy to connect.
-    pub address: Option<Peer>,
+settings! {
+    /// One HAProxy instance (`haproxy.peers[]`).
+    #[derive(Clone, Debug, PartialEq, Eq)]
+    pub struct HaproxyPeer {
+        /// Local peer name of the process, which by default is its host name.
+        pub name: String = required(name).unwrap_or_default().values("text").haproxy("`-L`").example("haproxy-0"),
+        /// Peer address of the process. If unset, the proxy waits for HAProxy to connect, which takes about 5 s.
+        pub address: Option<Peer> =
+            optional(|field| field.parsed()).values("host and port").haproxy("`peer`").example("10.0.0.5:1024"),
+    }
 }
 
 /// Mapping of an HAProxy server to a shard (`haproxy.servers[]`).
@@ -67,4 +95,15 @@ pub struct HaproxyServer {
     pub server: String,
     /// The corresponding shard.
     pub shard: ShardName,
+}
+
+settings! {
+    /// An item of `haproxy.servers`, which becomes an [`HaproxyServer`].
+    pub(crate) struct ServerItem {
+        /// The server's name, its numeric ID or, with `srvkey addr`, its address and port.
+        pub(crate) server: Option<String> = required(name).values("text").haproxy("`server`").example("shard0"),
+        /// The corresponding shard.
+        pub(crate) shard: Option<ShardName> =
+            required(|field| field.shard_name()).values("shard name").example("alpha"),
+    }
 }

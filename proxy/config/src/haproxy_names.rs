@@ -1,30 +1,37 @@
-//! Reader for the `metrics` section.
+//! The `metrics` section.
 
-use crate::section::{Field, Section, Switch};
+use crate::{
+    section::{Field, Section, Switch},
+    setting::{
+        kinds::{switch, text},
+        settings,
+    },
+};
 
-/// The `metrics.haproxy_names` section: frontend and backend names in the HAProxy-compatible metrics.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct HaproxyNames {
-    /// Value of the `proxy` label of `haproxy_frontend_*`. Default `frontend`.
-    pub frontend: String,
-    /// Value of the `proxy` label of `haproxy_backend_*` and `haproxy_server_*`, and of the `name` label of
-    /// `haproxy_sticktable_*`. Default `shards`.
-    pub backend: String,
-}
-
-impl Default for HaproxyNames {
-    fn default() -> Self {
-        Self { frontend: "frontend".into(), backend: "shards".into() }
+settings! {
+    /// The `metrics` section.
+    pub(crate) struct Metrics {
+        /// Also exports metrics under the [names of HAProxy's exporter](admin-api.md#haproxy-compatible-metrics).
+        pub(crate) haproxy_names: Option<HaproxyNames> =
+            switch(HaproxyNames::manual).read_with(read).haproxy("`prometheus-exporter`"),
     }
 }
 
-/// Reads the section. Returns `None` if it is absent or `off`.
-pub(crate) fn read(mut s: Section<'_>) -> Option<HaproxyNames> {
-    let Switch::On(mut s) = s.switch("haproxy_names") else {
-        return None;
-    };
-    let HaproxyNames { frontend, backend } = HaproxyNames::default();
-    Some(HaproxyNames { frontend: s.read("frontend", frontend, name), backend: s.read("backend", backend, name) })
+settings! {
+    /// The `metrics.haproxy_names` section: frontend and backend names in the HAProxy-compatible metrics.
+    #[derive(Clone, Debug, PartialEq, Eq)]
+    pub struct HaproxyNames {
+        /// The `proxy` label of `haproxy_frontend_*`.
+        pub frontend: String = text("frontend", name).values("name").example("http_in"),
+        /// The `proxy` label of `haproxy_backend_*` and `haproxy_server_*`, and the `name` label of
+        /// `haproxy_sticktable_*`.
+        pub backend: String = text("shards", name).values("name").example("jitsi-meet"),
+    }
+}
+
+fn read(metrics: &mut Section<'_>, name: &'static str) -> Option<HaproxyNames> {
+    let Switch::On(mut s) = metrics.switch(name) else { return None };
+    Some(HaproxyNames::read_fields(&mut s))
 }
 
 /// Reads a name of letters, digits, `-`, `_`, `.` and `:` (section 4 of HAProxy's manual). Names are written to the

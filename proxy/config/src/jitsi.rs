@@ -12,29 +12,45 @@ use crate::{
     report::clip,
     secret::{self, SecretError},
     section::{Field, Section, Switch},
+    setting::{
+        kinds::{list, non_empty, optional, required, scalar, value},
+        settings,
+    },
 };
 
-const MAX_ALIASES: usize = 256;
 const MAX_PATH_BYTES: usize = 256;
 
-/// The `jitsi` section.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Jitsi {
-    /// The host in the links to meetings, with its port unless that is 443.
-    pub domain: String,
-    /// Other host names under which clients reach the proxy, and which a shard's `config.js` may therefore use.
-    pub aliases: Vec<String>,
-    /// Prosody's main domain. `None` takes it from each shard's `config.js`.
-    pub xmpp_domain: Option<String>,
-    /// The login that every shard must require.
-    pub login: Option<Login>,
-    /// Whether guests may join without the login. With `None`, a shard may either admit or refuse guests.
-    pub guests: Option<bool>,
-    /// The path below which the shards serve the site, without a trailing slash. Empty for the root.
-    pub path: String,
-    /// The `Authorization` header of the proxy's own requests to the shards. It is marked as sensitive, so `Debug` does
-    /// not print it.
-    pub authorization: Option<HeaderValue>,
+settings! {
+    /// The `jitsi` section.
+    #[derive(Clone, Debug, PartialEq, Eq)]
+    pub struct Jitsi {
+        /// Public host of the site, as in meeting links.
+        // It includes the port, unless that is 443.
+        pub domain: String =
+            required(host).unwrap_or_default().values("host, optional port").example("meet.example.org"),
+        /// The [weakest acceptable login](meeting-check.md#a-minimum-login). With `jwt` or `password`, a shard gets no
+        /// rooms until the proxy has verified that it requires a login.
+        pub login: Option<Login> = non_empty(login).keywords(&Login::ALL.map(Login::as_str)).example("jwt"),
+        /// Whether the shards let guests join without the `jwt` or `password` login. With `false`, a shard that admits
+        /// guests gets no rooms. If unset, shards may admit or refuse them.
+        pub guests: Option<bool> = non_empty(|field| field.boolean()).values("boolean").example("false"),
+        /// Path below which the shards [serve the site](meeting-check.md#sites-with-a-password-or-a-path), such as
+        /// `/meet/`. The proxy adds it to its own requests, but not to `probes.http.path` or to clients' requests.
+        // It has no trailing slash, so it is empty for the root.
+        pub path: String = value(String::new(), base_path).written_as("/").values("URL path"),
+        /// [Credentials](meeting-check.md#sites-with-a-password-or-a-path) for the proxy's own requests to the shards.
+        /// A change to the file needs a reload.
+        // The value of the `Authorization` header. It is marked as sensitive, so `Debug` does not print it.
+        pub authorization: Option<HeaderValue> =
+            scalar().read_with(credentials).named("credentials_file").values("file").example("site.credentials"),
+        /// Other host names of the proxy, which the meeting check accepts in `config.js`.
+        pub aliases: Vec<String> = list(256, host).values("hosts"),
+        /// Prosody's main domain. Set it if the proxy cannot read it from `config.js`.
+        pub xmpp_domain: Option<String> = optional(host)
+            .values("domain")
+            .default_text("`hosts.domain` in `config.js`, or else `domain`")
+            .example("meet.example.org"),
+    }
 }
 
 /// The credentials that are required to start a meeting.
@@ -49,6 +65,8 @@ pub enum Login {
 }
 
 impl Login {
+    const ALL: [Self; 3] = [Self::Open, Self::Jwt, Self::Password];
+
     /// Returns the value of `jitsi.login`.
     #[must_use]
     pub fn as_str(self) -> &'static str {
@@ -67,17 +85,7 @@ impl Jitsi {
             root.error("jitsi", "has no effect without shards: add the shards section or remove this one");
         }
 
-        let logins = [Login::Open, Login::Jwt, Login::Password].map(|login| (login.as_str(), login));
-        let jitsi = Self {
-            domain: section.require("domain", host).unwrap_or_default(),
-            aliases: section.values("aliases", MAX_ALIASES, host),
-            xmpp_domain: section.optional("xmpp_domain", host),
-            login: section.guard("login", |field| field.choice(&logins)),
-            guests: section.guard("guests", Field::boolean),
-            path: section.read("path", String::new(), base_path),
-            authorization: credentials(&mut section),
-        };
-
+        let jitsi = Self::read_fields(&mut section);
         if jitsi.guests.is_some() && !jitsi.requires_login() && section.all_valid(&["login"]) {
             section.error("guests", "has no effect unless login is jwt or password");
         }
@@ -101,6 +109,10 @@ impl Jitsi {
     pub fn host_name(&self) -> &str {
         self.domain.rsplit_once(':').filter(|(_, port)| !port.ends_with(']')).map_or(&self.domain, |(name, _)| name)
     }
+}
+
+fn login(field: &Field<'_>) -> Result<Login, String> {
+    field.choice(&Login::ALL.map(|login| (login.as_str(), login)))
 }
 
 /// Reads a host with an optional port. A URL that was copied from a browser is accepted too.
@@ -128,10 +140,10 @@ fn base_path(field: &Field<'_>) -> Result<String, String> {
     Err(format!("must be a path such as /meet/, in ASCII and without a host or a query, not \"{}\"", clip(text)))
 }
 
-fn credentials(section: &mut Section<'_>) -> Option<HeaderValue> {
+fn credentials(section: &mut Section<'_>, name: &'static str) -> Option<HeaderValue> {
     let authorization = Cell::new(None);
 
-    section.secret("credentials_file", |path| {
+    section.secret(name, |path| {
         authorization.set(Some(read_authorization(path)?));
         // The site has chosen the password, so its length causes no warning.
         Ok(usize::MAX)

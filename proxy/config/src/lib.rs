@@ -1,7 +1,11 @@
 //! The configuration as plain data. The submodules parse and validate the file; sockets are bound elsewhere.
 //!
-//! Every default is a named constant in [`defaults`], with its rationale. `proxy/config/fields.yaml` describes
-//! each field for operators. [`Config::load`] reads a file and reports all of its errors at once.
+//! Each setting is declared once, as a field of its section's struct, with its default, its range and its text in the
+//! [`manual`]. [`Config::load`] reads a file and reports all of its errors at once.
+#![expect(
+    clippy::redundant_closure_for_method_calls,
+    reason = "a parser must accept a `Field` of any lifetime, which a path such as `Field::network` does not"
+)]
 
 pub mod account_key;
 mod acme;
@@ -19,6 +23,7 @@ mod jitsi;
 pub mod list_file;
 mod load;
 mod lookalikes;
+pub mod manual;
 mod media;
 pub mod mesh_key;
 pub mod new_site;
@@ -33,6 +38,7 @@ mod rooms;
 mod routes;
 pub mod secret;
 mod section;
+mod setting;
 mod shard_module;
 pub mod shard_tls;
 mod shards;
@@ -50,7 +56,6 @@ mod x509;
 
 use std::net::SocketAddr;
 
-pub(crate) use self::relays::Passthrough;
 pub use self::{
     acme::{Acme, AcmeChallenge, ExternalAccount},
     address::loops_back_to,
@@ -62,7 +67,7 @@ pub use self::{
     jitsi::{Jitsi, Login},
     list_file::ListFile,
     load::{Loaded, MAX_FILE_BYTES, check_without_files},
-    media::{BridgeSource, MachinesSource, Media},
+    media::{BridgeSource, BridgeSources, MachinesSource, Media},
     probes::{HttpProbe, ProbeTiming, Probes, TcpProbe},
     process::{AccessLog, Admin, Log, LogFormat, Shutdown, Upgrade},
     relays::{MAX_PASSTHROUGH, Relays, TURN_SERVER},
@@ -76,52 +81,85 @@ pub use self::{
     },
     tls::{CertificateFiles, Tls, TlsVersion},
 };
+use self::{
+    haproxy_names::Metrics,
+    manual::InExample,
+    setting::{
+        kinds::{number, scalars, section, sections, switch},
+        settings,
+    },
+};
 
-/// The complete configuration of `roompin-proxy run`.
-#[derive(Clone, Debug, PartialEq)]
-pub struct Config {
-    /// Addresses on which to accept client connections. Empty in a process that only routes media.
-    pub listen: Vec<SocketAddr>,
-    /// TLS termination on some of the `listen` addresses; `None` disables it.
-    pub tls: Option<Tls>,
-    /// Worker threads; 0 means one per core.
-    pub threads: usize,
-    /// Limits and timeouts for client connections.
-    pub front: Front,
-    /// Routes in order of precedence. A request that matches none goes to a shard.
-    pub routes: Vec<Route>,
-    /// Room identification and pin lifetime.
-    pub rooms: Rooms,
-    /// Limits and timeouts for upgraded (WebSocket) connections.
-    pub tunnels: Tunnels,
-    /// Connections to shards for ordinary requests.
-    pub upstream: Upstream,
-    /// Static shards and shard discovery.
-    pub shards: Shards,
-    /// Health checks of shards.
-    pub probes: Probes,
-    /// The Jitsi site; `None` disables the meeting check.
-    pub jitsi: Option<Jitsi>,
-    /// The exchange of meetings' records with the shard module; `None` disables it.
-    pub shard_module: Option<ShardModule>,
-    /// The admin port.
-    pub admin: Admin,
-    /// Names for the additional HAProxy-compatible metrics; `None` disables those metrics.
-    pub haproxy_names: Option<HaproxyNames>,
-    /// Persistence of pins on disk; `None` keeps them in memory only.
-    pub snapshot: Option<Snapshot>,
-    /// Sharing of pins with other replicas; `None` runs this replica standalone.
-    pub cluster: Option<Cluster>,
-    /// Peering with a running HAProxy during a migration, while clients still connect through it.
-    pub haproxy: Option<Haproxy>,
-    /// The media router, which serves all bridges on one UDP port; `None` disables it.
-    pub media: Option<Media>,
-    /// Graceful shutdown.
-    pub shutdown: Shutdown,
-    /// In-place upgrade, in which a new process takes over from this one; `None` disables it.
-    pub upgrade: Option<Upgrade>,
-    /// Logging.
-    pub log: Log,
+settings! {
+    /// The complete configuration of `roompin-proxy run`.
+    #[derive(Clone, Debug, PartialEq)]
+    pub struct Config {
+        /// Addresses to which browsers or the load balancer connect.
+        // Empty in a process that only routes media.
+        pub listen: Vec<SocketAddr> = scalars()
+            .with_default(vec![defaults::LISTEN])
+            .written_as(&defaults::LISTEN.to_string())
+            .values("addresses to listen on")
+            .haproxy("`bind`")
+            .example(&format!("\n- \"{}\"\n#- 0.0.0.0:8443", defaults::LISTEN))
+            .in_example(InExample::Active),
+        /// Number of worker threads. 0 means one for each CPU core.
+        pub threads: usize = number(0, 0..=1024).haproxy("`nbthread`"),
+        /// [Where the proxy finds its shards](configuration/shards.md). A process that only routes media or relays TLS
+        /// connections can omit this section.
+        pub shards: Shards =
+            section(Shards::manual).default_text("required for routing rooms").haproxy("`server`, `server-template`"),
+        /// Describes the site, and enables the [meeting check](meeting-check.md). Omit it if the shards are not Jitsi
+        /// Meet.
+        pub jitsi: Option<Jitsi> = switch(Jitsi::manual),
+        /// Polls the [shard module](../moving-rooms.md#the-shard-module), so that a room keeps its password, lobby and
+        /// moderators when it moves.
+        pub shard_module: Option<ShardModule> = switch(ShardModule::manual),
+        /// [Shares the pins between replicas](configuration/cluster.md). Required if you run more than one proxy.
+        pub cluster: Option<Cluster> = switch(Cluster::manual).haproxy("`peers`"),
+        /// The port for health endpoints, metrics, the status page and the [admin API](admin-api.md).
+        pub admin: Admin = section(Admin::manual).haproxy("`stats socket`, `stats uri`"),
+        /// [Terminates the clients' TLS connections](configuration/tls.md).
+        pub tls: Option<Tls> = switch(Tls::manual).haproxy("`bind … ssl`"),
+        /// [Saves the pins to disk](configuration.md#snapshot), so that rooms keep their shards across a restart.
+        pub snapshot: Option<Snapshot> = switch(Snapshot::manual).default_text("[`on`](configuration.md#snapshot)"),
+        /// [Health checks](configuration/probes.md) of the shards.
+        pub probes: Probes = section(Probes::manual)
+            .default_text("TCP and `/http-bind`")
+            .haproxy("`check`")
+            .in_example(InExample::CommentedOut),
+        /// [How rooms are identified and placed](configuration/rooms.md).
+        pub rooms: Rooms = section(Rooms::manual).haproxy("`stick-table`"),
+        /// WebSocket connections.
+        pub tunnels: Tunnels = section(Tunnels::manual),
+        /// [Connections from clients](configuration/front.md).
+        pub front: Front = section(Front::manual).haproxy("`frontend`"),
+        /// [Rules that forward, redirect or restrict requests](configuration/routes.md). The first matching route
+        /// applies.
+        pub routes: Vec<Route> = sections(routes::manual)
+            .values(&format!("up to {} routes", routes::MAX_ROUTES))
+            .haproxy("`use_backend`")
+            .example(routes::EXAMPLE),
+        /// [Connections to shards](configuration/shards.md#connections-to-shards).
+        pub upstream: Upstream = section(Upstream::manual).haproxy("`backend`"),
+        /// The [media router](../media.md#the-media-router), which serves all bridges on one UDP port. Without
+        /// `shards`, `listen` and `tls`, the process only routes media.
+        pub media: Option<Media> = switch(Media::manual),
+        /// Makes this replica a peer of a running HAProxy during a [migration](../migrate-haproxy.md). This section
+        /// prevents in-place upgrades.
+        pub haproxy: Option<Haproxy> = switch(Haproxy::manual).haproxy("`peers`"),
+        /// Additional names for metrics.
+        pub haproxy_names: Option<HaproxyNames> =
+            section(Metrics::manual).named("metrics").in_example(InExample::CommentedOut),
+        /// [What happens after SIGTERM](configuration.md#shutdown).
+        pub shutdown: Shutdown = section(Shutdown::manual),
+        /// Enables [in-place upgrades](../operations.md#upgrading-in-place).
+        pub upgrade: Option<Upgrade> =
+            switch(Upgrade::manual).default_text("`on` under systemd, otherwise `off`").haproxy("`-x`"),
+        /// The [logs](../monitoring.md#logs) on stderr. If they are read too slowly, lines beyond a buffer of 16,384
+        /// are dropped and counted in `roompin_log_dropped_total`.
+        pub log: Log = section(Log::manual).haproxy("`log`"),
+    }
 }
 
 impl Config {

@@ -1,7 +1,7 @@
 //! Loads a [`Config`] from a file and collects all errors in it.
 
 use std::{
-    cell::RefCell,
+    cell::{OnceCell, RefCell},
     fs::File,
     io::{self, Read},
     path::Path,
@@ -84,9 +84,9 @@ impl Admin {
             let admin = with_root(source, path, &report, |root| {
                 let mut s = root.section("admin");
                 Self {
-                    address: s.read("address", defaults::ADMIN_ADDRESS, Field::bind_address),
+                    address: s.guard("address", Field::bind_address).unwrap_or(defaults::ADMIN_ADDRESS),
                     token_file: s.optional("token_file", Field::file),
-                    room_names: false,
+                    ..Self::default()
                 }
             });
 
@@ -162,7 +162,8 @@ pub(crate) fn read_source(source: &str, path: &Path, report: &Report) -> Option<
 fn with_root<T>(source: &str, path: &Path, report: &Report, read: impl FnOnce(&mut Section<'_>) -> T) -> Option<T> {
     let root = node::parse(source).map_err(|(at, message)| report.error(at, "", message)).ok()?;
     let base = path.parent().unwrap_or(Path::new(""));
-    let mut section = Section::root(&root, Context { report, base, file: path })?;
+    let listen = OnceCell::new();
+    let mut section = Section::root(&root, Context { report, base, file: path, listen: &listen })?;
     Some(read(&mut section))
 }
 

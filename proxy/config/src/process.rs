@@ -2,50 +2,90 @@
 
 use std::{net::SocketAddr, path::PathBuf, time::Duration};
 
-/// The `admin` section: the admin port.
-#[derive(Clone, Debug, PartialEq)]
-pub struct Admin {
-    /// Address that serves metrics, health endpoints and the admin API. Default `127.0.0.1:9090`.
-    pub address: SocketAddr,
-    /// File with the token for changes, and for reads from other machines. Required if `address` is not a loopback address.
-    pub token_file: Option<PathBuf>,
-    /// Whether to store and show the names of rooms with open tunnels. Default `false`, because anyone who knows a
-    /// room's name can join it.
-    pub room_names: bool,
+use crate::{
+    defaults,
+    files::secret_file,
+    manual::InExample,
+    read::log_filter,
+    secret,
+    section::Field,
+    setting::{
+        kinds::{bind_address, boolean, choice, derived, duration, scalar, text},
+        settings,
+    },
+    units::{DAY, HOUR, SECOND, parse_switch},
+};
+
+settings! {
+    /// The `admin` section: the admin port.
+    #[derive(Clone, Debug, PartialEq)]
+    pub struct Admin {
+        /// Address of the admin port. If the proxy has shards, any address but loopback requires `token_file`.
+        pub address: SocketAddr = bind_address(defaults::ADMIN_ADDRESS).haproxy("`stats socket`"),
+        /// [Token](admin-api.md#authentication) that the admin API requires for changes, and from other machines. It
+        /// should have at least 16 characters, and not be world-readable.
+        pub token_file: Option<PathBuf> = secret_file(|path| secret::read_token(path).map(|token| token.len()))
+            .haproxy("`level admin`")
+            .example("admin.token"),
+        /// Shows the names of rooms with an open WebSocket on the status page and in the API. Every user of the proxy's
+        /// machine can then read them, and a name is enough to join a room.
+        pub room_names: bool = boolean(false),
+    }
 }
 
-/// The `shutdown` section: graceful shutdown.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Shutdown {
-    /// Time for which the proxy reports not ready but keeps serving, so that load balancers can remove it. Default 5 s.
-    pub drain_delay: Duration,
-    /// Period over which tunnels are closed, with uniform jitter. Default 20 s, so that together with the delay it
-    /// stays below Kubernetes' grace period of 30 s.
-    pub drain_window: Duration,
-    /// Whether SIGTERM closes all tunnels at once instead of over `drain_window`. This is the default for a proxy
-    /// without `cluster`, because its clients have no other replica and cannot reconnect until the process has
-    /// restarted.
-    pub skips_window: bool,
+settings! {
+    /// The `shutdown` section: graceful shutdown.
+    #[derive(Clone, Debug, PartialEq, Eq)]
+    pub struct Shutdown {
+        /// Time for which the replica reports that it is not ready, but still serves all requests.
+        // The default gives a typical load balancer time for two health checks.
+        pub drain_delay: Duration = duration(5 * SECOND, Duration::ZERO..=HOUR).haproxy("`grace`"),
+        /// Time over which the replica then closes its WebSockets.
+        // Together with the delay, the default stays below the 30 s after which Kubernetes sends SIGKILL.
+        pub drain_window: Duration = duration(20 * SECOND, Duration::ZERO..=HOUR)
+            .default_text("{}; skipped without `cluster`")
+            .haproxy("`close-spread-time`")
+            .in_example(InExample::CommentedOut),
+        /// Whether SIGTERM closes all tunnels at once instead of over `drain_window`. This is the default for a proxy
+        /// without `cluster`, because its clients have no other replica and cannot reconnect until the process has
+        /// restarted.
+        pub skips_window: bool = derived(true),
+    }
 }
 
-/// The `upgrade` section: in-place upgrades.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Upgrade {
-    /// Unix socket through which the new process contacts the running one.
-    pub socket: PathBuf,
-    /// Maximum time for which the old process keeps its tunnels open. Default 1 h.
-    pub window: Duration,
+settings! {
+    /// The `upgrade` section: in-place upgrades.
+    #[derive(Clone, Debug, PartialEq, Eq)]
+    pub struct Upgrade {
+        /// Unix socket between the old and new processes, which must run as the same user. No other user should have
+        /// access to its directory.
+        pub socket: PathBuf = scalar()
+            .values("path of up to 107 bytes, `off`")
+            .default_text("`$RUNTIME_DIRECTORY/upgrade.sock` under systemd; otherwise required")
+            .haproxy("`expose-fd listeners`")
+            .example("upgrade.sock"),
+        /// Time for which the old process keeps its WebSockets. It then closes them over `shutdown.drain_window`.
+        // The default is longer than most conferences last.
+        pub window: Duration = duration(HOUR, SECOND..=7 * DAY).haproxy("`hard-stop-after`"),
+    }
 }
 
-/// The `log` section.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Log {
-    /// Format of all log lines. Default: text.
-    pub format: LogFormat,
-    /// `tracing` filter, such as `info` or `info,proxy=debug`. Default `info`.
-    pub level: String,
-    /// Access log, which records each request and tunnel. Default: enabled, except for health checks.
-    pub access: AccessLog,
+settings! {
+    /// The `log` section.
+    #[derive(Clone, Debug, PartialEq, Eq)]
+    pub struct Log {
+        /// Format of all log lines.
+        pub format: LogFormat =
+            choice(LogFormat::Text, [("text", LogFormat::Text), ("json", LogFormat::Json)]).haproxy("`log-format`"),
+        /// Minimum severity, or a filter such as `info,proxy=debug`. The level names of syslog also work.
+        pub level: String = text("info", log_filter)
+            .keywords(&["off", "error", "warn", "info", "debug", "trace"])
+            .values("{}, or a filter")
+            .haproxy("`log`"),
+        /// The [access log](access-log.md). `requests` omits `/about/health`, `/_health` and readiness routes.
+        pub access: AccessLog =
+            choice(AccessLog::Requests, ACCESS_LOGS).parse_with(access_log).haproxy("`option httplog`"),
+    }
 }
 
 /// Values of `log.format`.
@@ -66,4 +106,15 @@ pub enum AccessLog {
     Requests,
     /// Log all requests.
     All,
+}
+
+const ACCESS_LOGS: [(&str, AccessLog); 3] =
+    [("off", AccessLog::Off), ("requests", AccessLog::Requests), ("all", AccessLog::All)];
+
+fn access_log(field: &Field<'_>) -> Result<AccessLog, String> {
+    match parse_switch(field.text()?) {
+        Some(true) => Ok(AccessLog::Requests),
+        Some(false) => Ok(AccessLog::Off),
+        None => field.choice(&ACCESS_LOGS),
+    }
 }

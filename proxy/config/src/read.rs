@@ -1,44 +1,53 @@
-//! Readers for the sections of the configuration file, with the valid range of each field.
+//! Readers for the sections of the configuration file. They have the parsers that only one section needs, and the rules
+//! that concern several settings.
 
-mod acme;
-mod cluster;
-mod front;
-mod haproxy;
-mod listen;
-mod media;
-mod prefer;
-mod probes;
-mod rejoin;
-mod relays;
-mod routes;
-mod shards;
+pub(crate) mod acme;
+pub(crate) mod cluster;
+pub(crate) mod front;
+pub(crate) mod haproxy;
+pub(crate) mod listen;
+pub(crate) mod media;
+pub(crate) mod prefer;
+pub(crate) mod probes;
+pub(crate) mod rejoin;
+pub(crate) mod relays;
+pub(crate) mod routes;
+pub(crate) mod shards;
 pub(crate) mod snapshot;
 mod systemd;
-mod tls;
+pub(crate) mod tls;
 mod upgrade;
 mod warnings;
 
-use std::{net::SocketAddr, time::Duration};
+use std::net::SocketAddr;
 
 use router_core::bans::Pattern;
 use tracing_subscriber::EnvFilter;
 
-use self::{
-    listen::{conflict_message, conflicts, listen},
-    prefer::parameter,
-};
+use self::listen::{conflict_message, conflicts, listen};
 use crate::{
-    AccessLog, Admin, Config, Jitsi, Log, LogFormat, Rooms, ShardModule, Shards, Shutdown, Tunnels, Upstream, ban,
-    defaults, haproxy_names, list_file,
+    Admin, Config, Jitsi, Log, Rooms, ShardModule, Shards, Shutdown, Tunnels, Upstream, ban, defaults,
+    haproxy_names::Metrics,
+    manual::InExample,
     report::clip,
-    secret,
     section::{Field, Section, Switch},
-    units::{DAY, HOUR, MILLISECOND, MINUTE, SECOND, format_duration, parse_switch},
+    setting::{kinds::scalar, settings},
+    units::format_duration,
 };
 
-/// Maximum number of patterns for banned rooms. Longer lists belong in `rooms.banned_file`.
-const MAX_BANNED: usize = 1000;
-const MAX_PARAMETERS: usize = 16;
+settings! {
+    /// The field with which `import` makes its result invalid.
+    pub(crate) struct ImportMarker {
+        /// Written by `import`, so that the file is invalid until you have [decided on its access
+        /// rules](import.md#access-rules).
+        pub(crate) unconverted_access_rules: bool = scalar()
+            .read_with(|s, name| s.has(name))
+            .values("any")
+            .rare()
+            .example("`import` writes unconverted_access_rules: true to make its result invalid. Delete that line.")
+            .in_example(InExample::Comment),
+    }
+}
 
 /// Reads the whole file. Invalid fields get their default values, and their errors are added to the report.
 pub(crate) fn config(root: &mut Section<'_>) -> Config {
@@ -49,15 +58,14 @@ pub(crate) fn config(root: &mut Section<'_>) -> Config {
     let only_media = without_shards && tls.is_none() && root.field("listen").is_none();
 
     let listen = if only_media { Vec::new() } else { listen(root) };
-    let admin_section = root.section("admin");
-    let admin = admin(admin_section, &listen, without_shards);
+    let addresses = root.context.listen.get_or_init(|| listen.iter().map(|(_, address)| *address).collect());
+    let admin = admin(root.section("admin"), &listen, without_shards);
     let cluster = cluster::read(root, &listen, admin.address);
 
-    let listen_addresses: Vec<_> = listen.iter().map(|(_, address)| *address).collect();
-    let shards = if without_shards { Shards::default() } else { shards::read(root, &listen_addresses) };
-    let tls = tls.map(|section| tls::read(section, &listen, cluster.is_some()));
-    let routes = routes::read(root, &listen, &admin, tls.as_ref());
-    let mut front = front::read(root.section("front"), &listen, &routes);
+    let shards = if without_shards { Shards::default() } else { shards::read(root) };
+    let tls = tls.map(|section| tls::read(section, cluster.is_some()));
+    let routes = routes::read(root, &admin, tls.as_ref());
+    let mut front = front::read(root.section("front"), &routes);
     if front.has_default_trust && shards.kubernetes.iter().any(|source| source.kubeconfig.is_none()) {
         front.trusted_proxies.push(defaults::SHARED_ADDRESS_SPACE);
     }
@@ -67,9 +75,8 @@ pub(crate) fn config(root: &mut Section<'_>) -> Config {
 
     let is_alone = cluster.is_none();
     let mut config = Config {
-        listen: listen.into_iter().map(|(_, address)| address).collect(),
+        listen: addresses.clone(),
         tls,
-        threads: root.number("threads", defaults::THREADS, 0, 1024),
         front,
         routes,
         rooms: rooms(root.section("rooms")),
@@ -80,14 +87,13 @@ pub(crate) fn config(root: &mut Section<'_>) -> Config {
         jitsi,
         shard_module: ShardModule::read(root),
         admin,
-        haproxy_names: haproxy_names::read(root.section("metrics")),
+        haproxy_names: Metrics::read_fields(&mut root.section("metrics")).haproxy_names,
         snapshot: snapshot::read(root, !without_shards),
         cluster,
-        haproxy: None,
-        media: None,
         shutdown: shutdown(root.section("shutdown"), is_alone),
         upgrade: upgrade::read(root),
-        log: log(root.section("log")),
+        log: Log::read_fields(&mut root.section("log")),
+        ..Config::read_fields(root)
     };
 
     config.haproxy = haproxy::read(root, &config);
@@ -106,7 +112,7 @@ pub(crate) fn config(root: &mut Section<'_>) -> Config {
         root.error(name, "has no effect without shards: add the shards section or remove this one");
     }
 
-    if root.field("unconverted_access_rules").is_some() {
+    if ImportMarker::read_fields(root).unconverted_access_rules {
         let message = "the proxy would admit clients that HAProxy keeps out; decide on each line that import has marked \
                        with MAY RESTRICT ACCESS, and then delete this line";
         root.error("unconverted_access_rules", message);
@@ -119,34 +125,18 @@ pub(crate) fn config(root: &mut Section<'_>) -> Config {
 }
 
 fn rooms(mut s: Section<'_>) -> Rooms {
-    let banned = s.list("banned", MAX_BANNED, banned_pattern);
-    let defaults = Rooms::default();
+    let mut rooms = Rooms::read_fields(&mut s);
+    rooms.prefer = prefer::read(s.section("prefer"), &rooms.parameter).into();
 
-    let room = s.read("parameter", defaults.parameter, parameter);
-    let others = s.list("other_parameters", MAX_PARAMETERS, parameter);
-    let others = others.map(|names| names.into_iter().map(|(_, name)| name).collect());
-    let prefer = prefer::read(s.section("prefer"), &room);
-    let mut other_parameters: Vec<_> = others.unwrap_or(defaults.other_parameters);
-    other_parameters.retain(|name| *name != room && prefer.release_parameter.as_ref() != Some(name));
-
-    Rooms {
-        fail_over_to_drained: s.read("fail_over_to_drained", defaults.fail_over_to_drained, Field::boolean),
-        banned: banned.into_iter().flatten().map(|(_, pattern)| pattern).collect(),
-        banned_file: s.optional("banned_file", |field| list_file::read(&field.file()?)),
-        tenant_in_key: s.read("tenant_in_key", defaults.tenant_in_key, Field::boolean),
-        prefer: prefer.into(),
-        parameter: room,
-        other_parameters,
-        ttl: s.duration("ttl", defaults.ttl, SECOND, 7 * DAY),
-        max_pins: s.number("max_pins", defaults.max_pins, 1, 100_000_000),
-        key_file: s.secret("key_file", |path| secret::read(path).map(|key| key.len())),
-    }
+    let release = rooms.prefer.release_parameter.as_ref();
+    rooms.other_parameters.retain(|name| *name != rooms.parameter && Some(name) != release);
+    rooms
 }
 
 /// Reads an entry of `rooms.banned`, and reports an entry that looks like a file path: it would be parsed as
 /// `tenant/room`, and not ban the rooms that the file lists. Room names can look like file names, so only an absolute
 /// path with several directories is an error. Other such entries cause a warning.
-fn banned_pattern(field: &Field<'_>) -> Result<Pattern, String> {
+pub(crate) fn banned_pattern(field: &Field<'_>) -> Result<Pattern, String> {
     let text = field.text()?;
     let has_extension = [".txt", ".lst"].iter().any(|extension| text.ends_with(extension));
     let is_in_directory =
@@ -178,29 +168,12 @@ fn banned_pattern(field: &Field<'_>) -> Result<Pattern, String> {
 }
 
 fn tunnels(mut s: Section<'_>, has_jitsi: bool) -> Tunnels {
-    let defaults = Tunnels::default();
-
-    Tunnels {
-        idle: s.duration("idle", defaults.idle, SECOND, 7 * DAY),
-        buffer_max_bytes: s.read("buffer_max_bytes", defaults.buffer_max_bytes, |f| f.size(4 * 1024, 64 * 1024)),
-        handshake_timeout: s.duration("handshake_timeout", defaults.handshake_timeout, 100 * MILLISECOND, 5 * MINUTE),
-        rejoin: rejoin::read(&mut s, has_jitsi),
-    }
+    Tunnels { rejoin: rejoin::read(&mut s, has_jitsi), ..Tunnels::read_fields(&mut s) }
 }
 
 fn upstream(mut s: Section<'_>) -> Upstream {
     let defaults = Upstream::default();
-    let upstream = Upstream {
-        connect_timeout: s.duration("connect_timeout", defaults.connect_timeout, 10 * MILLISECOND, MINUTE),
-        connect_attempts: s.number("connect_attempts", defaults.connect_attempts, 1, 20),
-        response_timeout: s.duration("response_timeout", defaults.response_timeout, 100 * MILLISECOND, HOUR),
-        pool_size: s.number("pool_size", defaults.pool_size, 0, 65_536),
-        pool_idle: s.duration("pool_idle", defaults.pool_idle, SECOND, HOUR),
-        fast_path: s.read("fast_path", defaults.fast_path, Field::boolean),
-        shard_connections: s.read("shard_connections", defaults.shard_connections, |f| f.limit(1, 10_000_000)),
-        queue: s.number("queue", defaults.queue, 0, 1_000_000),
-        queue_timeout: s.duration("queue_timeout", defaults.queue_timeout, 10 * MILLISECOND, 5 * MINUTE),
-    };
+    let upstream = Upstream::read_fields(&mut s);
 
     let queue = [
         ("queue", upstream.queue != defaults.queue),
@@ -224,11 +197,7 @@ fn upstream(mut s: Section<'_>) -> Upstream {
 }
 
 fn admin(mut s: Section<'_>, listen: &[(Option<Field<'_>>, SocketAddr)], without_shards: bool) -> Admin {
-    let admin = Admin {
-        address: s.read("address", defaults::ADMIN_ADDRESS, Field::bind_address),
-        token_file: s.secret("token_file", |path| secret::read_token(path).map(|token| token.len())),
-        room_names: s.read("room_names", false, Field::boolean),
-    };
+    let admin = Admin::read_fields(&mut s);
 
     // A process without shards needs no token: it accepts no overrides, and without a token it serves only health
     // endpoints and metrics to other hosts.
@@ -246,11 +215,7 @@ fn admin(mut s: Section<'_>, listen: &[(Option<Field<'_>>, SocketAddr)], without
 }
 
 fn shutdown(mut s: Section<'_>, is_alone: bool) -> Shutdown {
-    let shutdown = Shutdown {
-        drain_delay: s.duration("drain_delay", defaults::DRAIN_DELAY, Duration::ZERO, HOUR),
-        drain_window: s.duration("drain_window", defaults::DRAIN_WINDOW, Duration::ZERO, HOUR),
-        skips_window: is_alone && s.field("drain_window").is_none(),
-    };
+    let shutdown = Shutdown { skips_window: is_alone && !s.has("drain_window"), ..Shutdown::read_fields(&mut s) };
 
     let total = shutdown.drain_delay + shutdown.drain_window;
     if total >= warnings::KUBERNETES_GRACE_PERIOD {
@@ -266,22 +231,7 @@ fn shutdown(mut s: Section<'_>, is_alone: bool) -> Shutdown {
     shutdown
 }
 
-fn log(mut s: Section<'_>) -> Log {
-    let formats = [("text", LogFormat::Text), ("json", LogFormat::Json)];
-    let access = [("off", AccessLog::Off), ("requests", AccessLog::Requests), ("all", AccessLog::All)];
-    let defaults = Log::default();
-    Log {
-        format: s.read("format", defaults.format, |f| f.choice(&formats)),
-        level: s.read("level", defaults.level, filter),
-        access: s.read("access", defaults.access, |f| match parse_switch(f.text()?) {
-            Some(true) => Ok(AccessLog::Requests),
-            Some(false) => Ok(AccessLog::Off),
-            None => f.choice(&access),
-        }),
-    }
-}
-
-fn filter(field: &Field<'_>) -> Result<String, String> {
+pub(crate) fn log_filter(field: &Field<'_>) -> Result<String, String> {
     let text = field.text()?;
     let filter = common::log_filter::parse(text)?;
     match EnvFilter::try_new(&filter) {

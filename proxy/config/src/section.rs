@@ -1,9 +1,8 @@
 //! Reads a section of the file field by field. Errors are added to the report, and reading continues.
 //!
-//! Adding a field takes one line: `keepalive: s.read("keepalive", defaults::KEEPALIVE, |f| f.duration(1s, 1h))`. Fields
-//! that no reader requested are reported as unknown when the section is dropped, so none is silently ignored.
+//! Fields that no reader requested are reported as unknown when the section is dropped, so none is silently ignored.
 
-use std::path::Path;
+use std::{cell::OnceCell, net::SocketAddr, path::Path};
 
 use crate::{
     node::{MapEntry, Node, Value},
@@ -18,6 +17,14 @@ pub(crate) struct Context<'a> {
     /// Directory of the file, against which relative paths are resolved.
     pub(crate) base: &'a Path,
     pub(crate) file: &'a Path,
+    /// The top-level listen addresses, which are read first.
+    pub(crate) listen: &'a OnceCell<Vec<SocketAddr>>,
+}
+
+impl Context<'_> {
+    pub(crate) fn listen_addresses(&self) -> impl Iterator<Item = SocketAddr> {
+        self.listen.get().into_iter().flatten().copied()
+    }
 }
 
 /// A value and its path in the configuration.
@@ -157,19 +164,6 @@ impl<'a> Section<'a> {
         }
     }
 
-    /// Reads a field, or returns `default` if it is absent or invalid.
-    pub(crate) fn read<T>(
-        &mut self,
-        name: &'static str,
-        default: T,
-        read: impl FnOnce(&Field<'a>) -> Result<T, String>,
-    ) -> T {
-        let Some(field) = self.field(name) else {
-            return default;
-        };
-        self.accept(name, &field, read(&field)).unwrap_or(default)
-    }
-
     /// Reads a field that may be absent. An empty value or `null` counts as absent, and causes a warning.
     pub(crate) fn optional<T>(
         &mut self,
@@ -185,7 +179,7 @@ impl<'a> Section<'a> {
         self.accept(name, &field, read(&field))
     }
 
-    /// Like [`Self::optional`], but refuses an empty value, for a field that keeps strangers out.
+    /// Like [`Self::optional`], but refuses an empty value.
     pub(crate) fn guard<T>(
         &mut self,
         name: &'static str,
@@ -307,6 +301,11 @@ impl<'a> Section<'a> {
     /// Returns whether none of these fields was invalid, so that checks across them are meaningful.
     pub(crate) fn all_valid(&self, names: &[&str]) -> bool {
         !names.iter().any(|name| self.invalid.contains(name))
+    }
+
+    /// Marks the field as known, and returns whether the file has it, even with an invalid value.
+    pub(crate) fn has(&mut self, name: &'static str) -> bool {
+        self.field(name).is_some()
     }
 
     /// Returns the position of a field, or of this section if the field is absent.

@@ -6,22 +6,29 @@ use std::{
 };
 
 use crate::{
+    files::secret_file,
     secret::{self, SecretError},
     section::{Section, Switch},
+    setting::{kinds::size, settings},
+    units::MIB,
 };
 
-/// Default memory for the rooms' records, which is enough for about 20,000 rooms of ten participants.
-const DEFAULT_MEMORY: usize = 32 << 20;
 /// Minimum length of a key in `key_file`. The Prosody module enforces the same minimum.
 const MIN_KEY_BYTES: usize = 32;
 
-/// The `shard_module` section.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct ShardModule {
-    /// File with the keys that the proxies share with the shards.
-    pub key_file: PathBuf,
-    /// Maximum memory for the rooms' records, in bytes.
-    pub memory: usize,
+settings! {
+    /// The `shard_module` section.
+    #[derive(Clone, Debug, PartialEq, Eq)]
+    pub struct ShardModule {
+        /// [Keys](shard-module.md#keys) that the proxy shares with the shards. A change to the file needs no reload.
+        pub key_file: PathBuf = secret_file(|path| ShardModule::read_keys(path).map(|_| MIN_KEY_BYTES))
+            .unwrap_or_default()
+            .default_text("required")
+            .example("shard.key"),
+        /// Maximum memory for the records of meetings.
+        // The default is enough for about 20,000 rooms of ten participants.
+        pub memory: usize = size(32 * MIB, MIB..=1024 * MIB).rare(),
+    }
 }
 
 impl ShardModule {
@@ -34,9 +41,7 @@ impl ShardModule {
             section.error("key_file", "is required; create a key with: openssl rand -hex 32");
         }
 
-        let key_file = section.secret("key_file", |path| Self::read_keys(path).map(|_| MIN_KEY_BYTES));
-        let memory = section.read("memory", DEFAULT_MEMORY, |field| field.size(1 << 20, 1 << 30));
-        Some(Self { key_file: key_file?, memory })
+        Some(Self::read_fields(&mut section)).filter(|module| !module.key_file.as_os_str().is_empty())
     }
 
     /// Reads a file that has one key on each line.

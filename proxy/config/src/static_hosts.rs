@@ -7,19 +7,16 @@ use std::collections::{HashMap, HashSet};
 
 use router_core::shard::{ShardName, ShardSpec};
 
-use crate::{DnsRecord, DnsSource, Shards, defaults};
+use crate::{DnsRecord, DnsSource, Shards};
 
 /// Returns the entry of [`Shards::dns`] for one host name of a static shard.
 pub(crate) fn host_source(shard: &ShardSpec, host: String, port: u16) -> DnsSource {
     DnsSource {
         record: DnsRecord::Host { shard: shard.name.clone(), host, port },
-        servers: Vec::new(),
-        hold_down: defaults::HOLD_DOWN,
-        min_refresh: defaults::MIN_REFRESH,
-        max_refresh: defaults::MAX_REFRESH,
         weight: shard.weight,
         agent_port: shard.agent_port,
         labels: shard.labels.clone(),
+        ..DnsSource::default()
     }
 }
 

@@ -112,23 +112,23 @@ fn media(config: &Config, f: &mut fmt::Formatter<'_>) -> fmt::Result {
     };
     writeln!(f, "  media    UDP {}; up to {} flows, {kept}", media.listen, media.bounds.flows)?;
 
-    for (name, address) in media.fixed.iter().take(MAX_LISTED) {
+    for (name, address) in media.bridges.fixed.iter().take(MAX_LISTED) {
         writeln!(f, "  bridge   {address}, whose ufrag-prefix must be \"{}\"", name.ufrag_prefix())?;
     }
-    if let more @ 1.. = media.fixed.len().saturating_sub(MAX_LISTED) {
+    if let more @ 1.. = media.bridges.fixed.len().saturating_sub(MAX_LISTED) {
         writeln!(f, "  bridges  and {more} more")?;
     }
 
-    for source in &media.kubernetes {
+    for source in &media.bridges.kubernetes {
         writeln!(f, "  bridges  pods with {}, named by their label {}", source.selector, source.name_label)?;
     }
-    for source in &media.dns {
+    for source in &media.bridges.dns {
         if let DnsRecord::Srv { service } = &source.record {
             let held = format_duration(source.hold_down);
             writeln!(f, "  bridges  one per SRV target of {service}; kept at least {held} when missing")?;
         }
     }
-    for source in &media.machines {
+    for source in &media.bridges.machines {
         let groups = if source.groups.is_empty() { "all groups".to_owned() } else { format!("{:?}", source.groups) };
         let address = &source.address;
         let port = source.port;

@@ -18,7 +18,7 @@ use crate::{
     hosts::{is_dns_name, parse_ip},
     node::Value,
     report::{FILE_NOT_OPENED, clip},
-    section::{Field, Section},
+    section::Field,
     units::{format_duration, format_size, parse_duration, parse_size, parse_switch},
 };
 
@@ -45,6 +45,11 @@ impl Field<'_> {
             return Err(format!("has {} bytes, at most {max} are accepted", text.len()));
         }
         Ok(text)
+    }
+
+    /// Parses a value of a type that has its own parser and error messages.
+    pub(crate) fn parsed<T: FromStr<Err: Display>>(&self) -> Read<T> {
+        self.text()?.parse().map_err(|error: T::Err| error.to_string())
     }
 
     /// Parses an integer from `min` to `max`.
@@ -205,24 +210,6 @@ impl Field<'_> {
         let path = self.context.base.join(self.text()?);
         self.context.report.named_files.borrow_mut().push(path.clone());
         if self.context.report.without_files { Err(FILE_NOT_OPENED.to_owned()) } else { Ok(path) }
-    }
-}
-
-impl Section<'_> {
-    /// Reads a duration field with a default and a valid range.
-    pub(crate) fn duration(&mut self, name: &'static str, default: Duration, min: Duration, max: Duration) -> Duration {
-        self.read(name, default, |field| field.duration(min, max))
-    }
-
-    /// Reads an integer field with a default and a valid range.
-    pub(crate) fn number<T: Copy + FromStr + PartialOrd + Display>(
-        &mut self,
-        name: &'static str,
-        default: T,
-        min: T,
-        max: T,
-    ) -> T {
-        self.read(name, default, |field| field.number(min, max))
     }
 }
 

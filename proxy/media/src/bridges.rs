@@ -24,8 +24,11 @@ fn source_name(field: &str, index: usize) -> Arc<str> {
 
 /// Returns the names of the sources that [`Sources::start`] starts for a configuration.
 pub(super) fn source_names(config: &Media) -> BTreeSet<Arc<str>> {
-    let fields =
-        [("machines", config.machines.len()), ("dns", config.dns.len()), ("kubernetes", config.kubernetes.len())];
+    let fields = [
+        ("machines", config.bridges.machines.len()),
+        ("dns", config.bridges.dns.len()),
+        ("kubernetes", config.bridges.kubernetes.len()),
+    ];
     fields.into_iter().flat_map(|(field, count)| (0..count).map(move |index| source_name(field, index))).collect()
 }
 
@@ -57,21 +60,21 @@ impl Sources {
             (task, Reporter { name, number, listen: config.listen, events, outbox })
         };
 
-        for (index, source) in config.machines.iter().cloned().enumerate() {
+        for (index, source) in config.bridges.machines.iter().cloned().enumerate() {
             let (task, reporter) = register("machines", index, Some(source.hold_down));
             tasks.spawn(TASKS.restarting(&task, move || polled::machines(source.clone(), reporter.clone())));
         }
-        for (index, source) in config.dns.iter().cloned().enumerate() {
+        for (index, source) in config.bridges.dns.iter().cloned().enumerate() {
             let (task, reporter) = register("dns", index, Some(source.hold_down));
             tasks.spawn(TASKS.restarting(&task, move || polled::dns(source.clone(), reporter.clone())));
         }
-        for (index, source) in config.kubernetes.iter().cloned().enumerate() {
+        for (index, source) in config.bridges.kubernetes.iter().cloned().enumerate() {
             let (task, Reporter { name, number, events, outbox, .. }) = register("kubernetes", index, None);
             let start = move || pods::watch(source.clone(), name.clone(), events.clone(), number, outbox.clone());
             tasks.spawn(TASKS.restarting(&task, start));
         }
 
-        Self { fixed: config.fixed.clone(), lists, inbox, tasks }
+        Self { fixed: config.bridges.fixed.clone(), lists, inbox, tasks }
     }
 
     /// Stops the sources, and waits until they have ended.

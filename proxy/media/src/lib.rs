@@ -182,7 +182,7 @@ async fn run(
     let restored = flows.restore(file.read(), clock.now(), |client, port, bridge| {
         relays[usize::from(port) % public.len()].bridge_sockets.connect(client, port, bridge)
     });
-    if !config.kubernetes.is_empty() {
+    if !config.bridges.kubernetes.is_empty() {
         // In Kubernetes, kube-proxy deletes the conntrack entries of a pod whose container has exited, so a restored
         // flow must not send to its client until a packet from that client has created a new entry. Outside
         // Kubernetes, waiting would only prolong the interruption for clients that rarely send packets.

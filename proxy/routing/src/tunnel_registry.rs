@@ -17,7 +17,6 @@ use std::{
 
 use dashmap::{DashMap, Entry};
 use parking_lot::Mutex;
-use proxy_config::defaults;
 use rand::seq::SliceRandom;
 use router_core::{
     room::{RoomKey, RoomName},
@@ -174,7 +173,7 @@ impl Default for Tunnels {
             groups: DashMap::new(),
             open: AtomicUsize::new(0),
             relays: AtomicUsize::new(0),
-            buffer_max: AtomicUsize::new(defaults::TUNNEL_BUFFER_MAX_BYTES),
+            buffer_max: AtomicUsize::new(proxy_config::Tunnels::default().buffer_max_bytes),
             second: AtomicU32::new(0),
             old_processes: OlderTunnels::default(),
             arrivals: Arrivals::default(),

@@ -3,7 +3,7 @@
 
 use std::fs;
 
-use proxy_config::{Config, Front, defaults};
+use proxy_config::{Config, Front, Rooms, Upstream};
 use proxy_http::limits::Capacity;
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 
@@ -84,7 +84,7 @@ fn fit_memory(config: &mut Config, available: u64) -> u64 {
 
     let max_pins = usize::try_from(memory / 4 / PIN_BYTES).unwrap_or(usize::MAX);
     if config.rooms.max_pins > max_pins && !config.shards.is_empty() {
-        if config.rooms.max_pins == defaults::MAX_PINS {
+        if config.rooms.max_pins == Rooms::default().max_pins {
             tracing::info!("rooms.max_pins reduced to {max_pins} because the process has {} MiB", memory >> 20);
             config.rooms.max_pins = max_pins;
         } else {
@@ -107,7 +107,8 @@ fn fit_files(config: &mut Config, file_limit: u64) -> u64 {
         );
     }
 
-    let others = flows.min(file_limit / 3) + config.upstream.pool_size.saturating_sub(defaults::POOL_SIZE) as u64;
+    let others =
+        flows.min(file_limit / 3) + config.upstream.pool_size.saturating_sub(Upstream::default().pool_size) as u64;
     if !config.listen.is_empty() {
         fit_front(&mut config.front, file_limit, others);
     }
@@ -128,7 +129,7 @@ fn fit_front(front: &mut Front, file_limit: u64, others: u64) {
         return;
     }
 
-    if wanted == defaults::MAX_CONNECTIONS {
+    if wanted == Front::default().max_connections {
         let fitting = client_files(file_limit, others) / 2;
         front.max_connections = usize::try_from(fitting).unwrap_or(wanted).max(1);
         tracing::info!(
@@ -155,7 +156,7 @@ mod tests {
             fit_front(&mut front, file_limit, 0);
             front.max_connections
         };
-        assert!(2 * fitted(defaults::MAX_CONNECTIONS) as u64 <= file_limit);
+        assert!(2 * fitted(Front::default().max_connections) as u64 <= file_limit);
         assert_eq!((fitted(1), fitted(9_999_999)), (1, 9_999_999));
     }
 }

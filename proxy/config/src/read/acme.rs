@@ -4,9 +4,10 @@ use std::{net::IpAddr, path::PathBuf};
 
 use super::systemd::systemd_default;
 use crate::{
-    Acme, AcmeChallenge, ExternalAccount,
+    Acme, ExternalAccount,
     account_key::{AccountKey, CREATE_COMMAND, read_hmac_key},
-    certificate, defaults,
+    acme::LETS_ENCRYPT,
+    certificate,
     hosts::is_dns_name,
     report::clip,
     secret,
@@ -14,60 +15,55 @@ use crate::{
 };
 
 /// Maximum number of names, each of which gets a certificate.
-const MAX_DOMAINS: usize = 100;
+pub(crate) const MAX_DOMAINS: usize = 100;
 
 /// Reads the section. `has_cluster` is whether the proxy is one of several replicas.
 pub(super) fn read(mut s: Section<'_>, has_cluster: bool) -> Acme {
+    let mut acme = Acme::read_fields(&mut s);
+
+    acme.account_key = s.optional("account_key", |field| account_key(field, has_cluster));
+    if has_cluster && acme.account_key.is_none() && s.all_valid(&["account_key"]) {
+        s.error("account_key", "is required with cluster, because any replica may receive the challenge");
+    }
+
+    if acme.state.is_none() {
+        acme.state = systemd_default(&s, "tls.acme.state", "STATE_DIRECTORY").map(|directory| directory.join("acme"));
+    }
+    acme
+}
+
+pub(crate) fn domains(s: &mut Section<'_>, key: &'static str) -> Vec<String> {
     let mut domains: Vec<String> = Vec::new();
-    for (field, name) in s.list("domains", MAX_DOMAINS, domain).unwrap_or_default() {
+    for (field, name) in s.list(key, MAX_DOMAINS, domain).unwrap_or_default() {
         if domains.contains(&name) {
             field.error(format!("{name} is listed more than once"));
         }
         domains.push(name);
     }
-    if domains.is_empty() && s.all_valid(&["domains"]) {
-        s.error("domains", "must list at least one DNS name, such as meet.example.org");
+    if domains.is_empty() && s.all_valid(&[key]) {
+        s.error(key, "must list at least one DNS name, such as meet.example.org");
     }
-
-    let account_key = s.optional("account_key", |field| account_key(field, has_cluster));
-    if has_cluster && account_key.is_none() && s.all_valid(&["account_key"]) {
-        s.error("account_key", "is required with cluster, because any replica may receive the challenge");
-    }
-
-    let state = s.optional("state", Field::file);
-    Acme {
-        domains,
-        email: s.optional("email", email),
-        directory: s.read("directory", defaults::ACME_DIRECTORY.into(), directory),
-        ca: s.optional("ca", |field| {
-            let path = field.file()?;
-            certificate::read_chain(&path).map_err(|error| format!("{}: {error}", path.display()))?;
-            Ok(path)
-        }),
-        account_key,
-        state: state.or_else(|| Some(systemd_default(&s, "tls.acme.state", "STATE_DIRECTORY")?.join("acme"))),
-        challenge: s.read("challenge", defaults::ACME_CHALLENGE, |field| {
-            field.choice(&[("http-01", AcmeChallenge::Http01), ("tls-alpn-01", AcmeChallenge::TlsAlpn01)])
-        }),
-        external_account: match s.switch("external_account") {
-            Switch::On(section) => external_account(section),
-            Switch::Off | Switch::Absent => None,
-        },
-    }
+    domains
 }
 
-fn external_account(mut s: Section<'_>) -> Option<ExternalAccount> {
-    let key_id = s.require("key_id", |field| field.text_up_to(1024).map(str::to_owned));
-    let key_file = s.require("key_file", |field| {
-        let path = field.file()?;
-        read_hmac_key(&path)?;
-        if secret::is_world_readable(&path) {
-            field.warn(format!("{} is world-readable; restrict it with chmod o-r", path.display()));
-        }
-        Ok(path)
-    });
+pub(crate) fn ca_file(field: &Field<'_>) -> Result<PathBuf, String> {
+    let path = field.file()?;
+    certificate::read_chain(&path).map_err(|error| format!("{}: {error}", path.display()))?;
+    Ok(path)
+}
 
-    Some(ExternalAccount { key_id: key_id?, key_file: key_file? })
+pub(crate) fn external_account(acme: &mut Section<'_>, name: &'static str) -> Option<ExternalAccount> {
+    let Switch::On(mut s) = acme.switch(name) else { return None };
+    Some(ExternalAccount::read_fields(&mut s))
+}
+
+pub(crate) fn hmac_key_file(field: &Field<'_>) -> Result<PathBuf, String> {
+    let path = field.file()?;
+    read_hmac_key(&path)?;
+    if secret::is_world_readable(&path) {
+        field.warn(format!("{} is world-readable; restrict it with chmod o-r", path.display()));
+    }
+    Ok(path)
 }
 
 /// Reads the path of the account key and checks the file. A single proxy creates the file if it is missing. With
@@ -102,7 +98,7 @@ fn domain(field: &Field<'_>) -> Result<String, String> {
     Ok(text.trim_end_matches('.').to_ascii_lowercase())
 }
 
-fn email(field: &Field<'_>) -> Result<String, String> {
+pub(crate) fn email(field: &Field<'_>) -> Result<String, String> {
     let text = field.text_up_to(254)?;
     let text = text.strip_prefix("mailto:").unwrap_or(text);
     let is_local_part = |part: &str| !part.is_empty() && part.chars().all(|c| c.is_ascii_graphic() && c != ',');
@@ -112,10 +108,10 @@ fn email(field: &Field<'_>) -> Result<String, String> {
     }
 }
 
-fn directory(field: &Field<'_>) -> Result<String, String> {
+pub(crate) fn directory(field: &Field<'_>) -> Result<String, String> {
     let text = field.text()?;
     match text.parse::<http::Uri>() {
         Ok(url) if url.scheme_str() == Some("https") && url.host().is_some() => Ok(text.to_owned()),
-        _ => Err(format!("must be an https URL such as {}, not \"{}\"", defaults::ACME_DIRECTORY, clip(text))),
+        _ => Err(format!("must be an https URL such as {LETS_ENCRYPT}, not \"{}\"", clip(text))),
     }
 }

@@ -6,10 +6,11 @@ use crate::{
     address::parse_port_only,
     defaults,
     section::{Field, Section},
+    setting::{Setting, kinds::scalars},
 };
 
 /// Maximum number of listen addresses.
-pub(super) const MAX_LISTEN: usize = 64;
+const MAX_LISTEN: usize = 64;
 
 pub(super) fn listen<'a>(root: &mut Section<'a>) -> Vec<(Option<Field<'a>>, SocketAddr)> {
     let Some(given) = root.list("listen", MAX_LISTEN, Field::bind_address) else {
@@ -28,33 +29,32 @@ pub(super) fn listen<'a>(root: &mut Section<'a>) -> Vec<(Option<Field<'a>>, Sock
     given.into_iter().map(|(field, address)| (Some(field), address)).collect()
 }
 
-/// Reads a list of references to top-level listen addresses.
+/// Declares a list of references to top-level listen addresses.
+pub(crate) fn listeners() -> Setting<Vec<SocketAddr>> {
+    scalars()
+        .read_with(|s, name| s.values(name, MAX_LISTEN, matching_listeners).concat())
+        .values("addresses from `listen`")
+}
+
+/// Returns the top-level listen addresses to which a value refers.
 ///
 /// A port alone matches all addresses with that port. `0.0.0.0:8080` also matches the dual-stack `[::]:8080`, so that
 /// an operator who overlays a few fields on an existing file need not know which form it uses.
-pub(super) fn listen_references(
-    s: &mut Section<'_>,
-    name: &'static str,
-    listen: &[(Option<Field<'_>>, SocketAddr)],
-) -> Vec<SocketAddr> {
-    let matching = |field: &Field<'_>| {
-        let named = field.bind_address()?;
-        let port = parse_port_only(field.text()?);
-        let dual_stack = SocketAddr::from((Ipv6Addr::UNSPECIFIED, named.port()));
-        let is_named = |address: &SocketAddr| {
-            *address == named
-                || port == Some(address.port())
-                || (named.ip() == Ipv4Addr::UNSPECIFIED && *address == dual_stack)
-        };
-
-        let found: Vec<_> = listen.iter().map(|(_, address)| *address).filter(is_named).collect();
-        if found.is_empty() {
-            return Err(format!("{} is not one of the top-level listen addresses", field.text()?));
-        }
-        Ok(found)
+fn matching_listeners(field: &Field<'_>) -> Result<Vec<SocketAddr>, String> {
+    let named = field.bind_address()?;
+    let port = parse_port_only(field.text()?);
+    let dual_stack = SocketAddr::from((Ipv6Addr::UNSPECIFIED, named.port()));
+    let is_named = |address: &SocketAddr| {
+        *address == named
+            || port == Some(address.port())
+            || (named.ip() == Ipv4Addr::UNSPECIFIED && *address == dual_stack)
     };
 
-    s.list(name, MAX_LISTEN, matching).into_iter().flatten().flat_map(|(_, found)| found).collect()
+    let found: Vec<_> = field.context.listen_addresses().filter(is_named).collect();
+    if found.is_empty() {
+        return Err(format!("{} is not one of the top-level listen addresses", field.text()?));
+    }
+    Ok(found)
 }
 
 /// Returns whether the two addresses cannot be bound at the same time.

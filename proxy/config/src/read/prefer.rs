@@ -6,6 +6,7 @@ use router_core::{preference::Rules, room::RoomName, shard::Label};
 
 use crate::{
     report::clip,
+    rooms::Prefer,
     section::{Field, Section},
 };
 
@@ -14,25 +15,19 @@ const MAX_TENANTS: usize = 10_000;
 
 /// Reads the section. `room` is the name of the room query parameter.
 pub(super) fn read(mut s: Section<'_>, room: &str) -> Rules {
-    let release_parameter = s.optional("release_parameter", parameter);
+    let Prefer { release, tenants, release_parameter, region, shard_suffix } = Prefer::read_fields(&mut s);
     if release_parameter.as_deref() == Some(room) {
         s.error("release_parameter", format!("must not be {room}, which is rooms.parameter"));
     }
 
-    Rules {
-        release: s.optional("release", Field::label),
-        tenants: tenants(&mut s),
-        release_parameter,
-        region: s.optional("region", Field::label),
-        shard_suffix: s.optional("shard_suffix", separator),
-    }
+    Rules { release, tenants, release_parameter, region, shard_suffix }
 }
 
 /// Reads the release of each tenant. Tenant names are normalised in the same way as in requests.
-fn tenants(s: &mut Section<'_>) -> HashMap<String, Label> {
+pub(crate) fn tenants(s: &mut Section<'_>, name: &'static str) -> HashMap<String, Label> {
     let mut releases = HashMap::new();
     let is_path = |key: &str| key.trim_matches('/').contains('/');
-    let mut entries = s.entries("tenants", MAX_TENANTS);
+    let mut entries = s.entries(name, MAX_TENANTS);
     // If a key is a path, only its last segment names the tenant. Keys that are plain names take precedence over paths.
     entries.sort_by_key(|(key, _)| is_path(key));
 
@@ -56,7 +51,7 @@ fn tenants(s: &mut Section<'_>) -> HashMap<String, Label> {
 }
 
 /// Reads a separator, which may only contain characters that the encoding and normalisation of room names preserve.
-fn separator(field: &Field<'_>) -> Result<String, String> {
+pub(crate) fn separator(field: &Field<'_>) -> Result<String, String> {
     let text = field.text()?;
     if text.len() <= 4 && text.chars().all(|c| matches!(c, '-' | '_' | '.' | '~')) {
         Ok(text.to_owned())
@@ -67,7 +62,7 @@ fn separator(field: &Field<'_>) -> Result<String, String> {
 
 /// Reads a query parameter name. It is compared with raw query strings, so it may only contain characters that need no
 /// percent-encoding.
-pub(super) fn parameter(field: &Field<'_>) -> Result<String, String> {
+pub(crate) fn parameter(field: &Field<'_>) -> Result<String, String> {
     let text = field.text()?;
     let plain = |c: char| c.is_ascii_alphanumeric() || matches!(c, '-' | '_' | '.');
     if text.len() <= 64 && text.chars().all(plain) {

@@ -1,18 +1,11 @@
 //! Reader for the `probes` section.
 
-use std::time::Duration;
-
 use crate::{
     HttpProbe, Jitsi, ProbeTiming, Probes, Shards, TcpProbe, defaults,
     section::{Field, Section, Switch},
-    units::{HOUR, MILLISECOND, format_duration},
+    units::format_duration,
 };
 
-/// Maximum number of accepted status ranges.
-const MAX_RANGES: usize = 32;
-/// Maximum grace period. Jitsi's Prosody keeps a disconnected session for 60 s, so no client could resume its session
-/// after a longer wait.
-const MAX_GRACE: Duration = Duration::from_secs(60);
 const MAX_PATH: usize = 1024;
 
 pub(super) fn read(mut s: Section<'_>, shards: &Shards, jitsi: Option<&Jitsi>) -> Probes {
@@ -20,7 +13,7 @@ pub(super) fn read(mut s: Section<'_>, shards: &Shards, jitsi: Option<&Jitsi>) -
     let is_tcp_off = matches!(tcp_switch, Switch::Off);
 
     let tcp = match tcp_switch {
-        Switch::On(mut section) => Some(TcpProbe { port: port(&mut section), timing: timing(&mut section) }),
+        Switch::On(mut section) => Some(TcpProbe::read_fields(&mut section)),
         Switch::Off | Switch::Absent => None,
     };
 
@@ -51,60 +44,46 @@ pub(super) fn read(mut s: Section<'_>, shards: &Shards, jitsi: Option<&Jitsi>) -
         Switch::Off | Switch::Absent => None,
     };
 
-    let grace = s.duration("grace", defaults::PROBE_GRACE, Duration::ZERO, MAX_GRACE);
-    Probes { tcp, http, agent, grace }
+    Probes { tcp, http, agent, ..Probes::read_fields(&mut s) }
 }
 
 fn bosh_path(jitsi: Option<&Jitsi>) -> String {
     jitsi.map_or_else(|| defaults::BOSH_PATH.into(), |jitsi| jitsi.path_of(defaults::BOSH_PATH))
 }
 
-fn port(s: &mut Section<'_>) -> Option<u16> {
-    s.optional("port", |field| field.number(1, u16::MAX))
-}
+pub(crate) fn timing(s: &mut Section<'_>) -> ProbeTiming {
+    let mut timing = ProbeTiming::read_fields(s);
+    timing.fast = !["interval", "rise", "fall"].into_iter().any(|name| s.has(name));
 
-fn timing(s: &mut Section<'_>) -> ProbeTiming {
-    let interval = s.duration("interval", defaults::PROBE_INTERVAL, 100 * MILLISECOND, HOUR);
-    let timing = ProbeTiming {
-        interval,
-        timeout: s.duration("timeout", defaults::PROBE_TIMEOUT.min(interval), 10 * MILLISECOND, HOUR),
-        rise: s.number("rise", defaults::RISE, 1, 100),
-        fall: s.number("fall", defaults::FALL, 1, 100),
-        fast: ["interval", "rise", "fall"].into_iter().all(|name| s.field(name).is_none()),
-    };
-
-    if timing.timeout > interval && s.all_valid(&["interval", "timeout"]) {
-        s.error("timeout", format!("must not be longer than the interval, {}", format_duration(interval)));
+    if !s.has("timeout") {
+        timing.timeout = timing.timeout.min(timing.interval);
+    }
+    if timing.timeout > timing.interval && s.all_valid(&["interval", "timeout"]) {
+        s.error("timeout", format!("must not be longer than the interval, {}", format_duration(timing.interval)));
     }
     timing
 }
 
 fn http(mut s: Section<'_>, jitsi: Option<&Jitsi>) -> HttpProbe {
-    let port = port(&mut s);
-    let timing = timing(&mut s);
-    let expect = s.list("expect", MAX_RANGES, Field::statuses);
-    if expect.as_ref().is_some_and(Vec::is_empty) && s.all_valid(&["expect"]) {
+    let mut http = HttpProbe::read_fields(&mut s);
+    if http.expect.is_empty() && s.all_valid(&["expect"]) {
         s.error("expect", "must accept at least one status");
     }
 
-    let expect = expect.map_or(vec![defaults::PROBE_EXPECT], |all| all.into_iter().map(|(_, range)| range).collect());
-
     // Prosody responds on the shard's own port, and with 200.
-    let can_check_prosody = port.is_none() && expect.iter().any(|(first, last)| (*first..=*last).contains(&200));
-    let checks_prosody = can_check_prosody && s.field("path").is_none();
-
-    HttpProbe {
-        timing,
-        port,
-        path: s.read("path", if checks_prosody { bosh_path(jitsi) } else { "/".into() }, path),
-        host: s.optional("host", host),
-        expect,
-        may_lack: s.read("optional", checks_prosody, Field::boolean),
+    let accepts_ok = http.expect.iter().any(|(first, last)| (*first..=*last).contains(&200));
+    let checks_prosody = http.port.is_none() && accepts_ok && !s.has("path");
+    if !s.has("path") {
+        http.path = if checks_prosody { bosh_path(jitsi) } else { "/".into() };
     }
+    if !s.has("optional") {
+        http.may_lack = checks_prosody;
+    }
+    http
 }
 
 /// Reads a path that is valid in a request line.
-fn path(field: &Field<'_>) -> Result<String, String> {
+pub(crate) fn path(field: &Field<'_>) -> Result<String, String> {
     let text = field.text_up_to(MAX_PATH)?;
     if text.starts_with('/') && text.chars().all(|c| c.is_ascii_graphic() && c != '#') {
         Ok(text.to_owned())
@@ -114,7 +93,7 @@ fn path(field: &Field<'_>) -> Result<String, String> {
 }
 
 /// Reads a `Host` header value: a name or address with an optional port.
-fn host(field: &Field<'_>) -> Result<String, String> {
+pub(crate) fn host(field: &Field<'_>) -> Result<String, String> {
     let text = field.text()?;
     match text.parse::<http::uri::Authority>() {
         Ok(authority) if !authority.as_str().contains('@') => Ok(text.to_owned()),

@@ -5,7 +5,6 @@ use crate::{
     section::{Field, Section, Switch},
 };
 
-const MAX_DOMAINS: usize = 16;
 /// The value of `muc_domains` that makes the proxy read the domains from the shards.
 const AUTOMATIC: &str = "auto";
 
@@ -18,27 +17,25 @@ pub(super) fn read(tunnels: &mut Section<'_>, has_jitsi: bool) -> Rejoin {
         Switch::Off => return Rejoin::default(),
     };
 
-    let mut muc_domains = s.values("muc_domains", MAX_DOMAINS, domain);
-    let is_automatic = is_switch || muc_domains == [AUTOMATIC] || has_jitsi && s.field("muc_domains").is_none();
-    if is_automatic {
-        muc_domains.clear();
+    let mut rejoin = Rejoin::read_fields(&mut s);
+    rejoin.is_automatic = is_switch || rejoin.muc_domains == [AUTOMATIC] || has_jitsi && !s.has("muc_domains");
+    if rejoin.is_automatic {
+        rejoin.muc_domains.clear();
     }
 
-    if muc_domains.iter().any(|domain| domain == AUTOMATIC) {
+    if rejoin.muc_domains.iter().any(|domain| domain == AUTOMATIC) {
         s.error("muc_domains", "must be either auto or a list of domains");
     }
-    if is_automatic && !has_jitsi {
+    if rejoin.is_automatic && !has_jitsi {
         tunnels.error("rejoin", "needs the jitsi section to read the shards' config.js; add jitsi: { domain: DOMAIN }");
     }
-
-    let mobile_apps = s.read("mobile_apps", false, Field::boolean);
-    if mobile_apps && muc_domains.is_empty() && !is_automatic {
+    if rejoin.mobile_apps && rejoin.muc_domains.is_empty() && !rejoin.is_automatic {
         s.warn("mobile_apps", "has no effect without muc_domains");
     }
-    Rejoin { muc_domains, is_automatic, mobile_apps }
+    rejoin
 }
 
-fn domain(field: &Field<'_>) -> Result<String, String> {
+pub(crate) fn muc_domain(field: &Field<'_>) -> Result<String, String> {
     let name = field.dns_name().map_err(|_| "must be hosts.muc of config.js, such as conference.meet.example.org")?;
     Ok(name.trim_end_matches('.').to_ascii_lowercase())
 }

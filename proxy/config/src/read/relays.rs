@@ -1,12 +1,13 @@
 //! Reader for `tls.turn`, `tls.passthrough` and `tls.relay_idle`.
 
-use std::net::{IpAddr, SocketAddr};
+use std::net::IpAddr;
 
-use super::shards::send_proxy;
+use super::shards;
 use crate::{
-    MAX_PASSTHROUGH, Passthrough, Peer, ProxyVersion, Relays, defaults, loops_back_to,
+    MAX_PASSTHROUGH, Peer, ProxyVersion, Relays,
+    relays::{Passthrough, PassthroughItem},
     section::{Field, Section},
-    units::{DAY, SECOND, parse_switch},
+    units::parse_switch,
 };
 
 /// The ports on which TURN servers listen by default.
@@ -18,26 +19,26 @@ pub(super) fn are_given(tls: &mut Section<'_>) -> bool {
     ["turn", "passthrough"].into_iter().any(|name| tls.field(name).is_some_and(is_given))
 }
 
-/// Reads the fields from the `tls` section. `own` contains the proxy's listen addresses.
-pub(super) fn read(tls: &mut Section<'_>, own: &[SocketAddr]) -> Relays {
-    let turn = tls.optional("turn", |field| if field.is_off() { Ok(None) } else { address(field, own).map(Some) });
+/// Reads the fields from the `tls` section.
+pub(crate) fn read(tls: &mut Section<'_>) -> Relays {
+    let relays = Relays::read_fields(tls);
+    if relays.idle != Relays::default().idle && !are_given(tls) {
+        tls.warn("relay_idle", "has no effect without tls.turn or tls.passthrough; WebSockets use tunnels.idle");
+    }
+    relays
+}
 
+pub(crate) fn turn(field: &Field<'_>) -> Result<Option<Peer>, String> {
+    if field.is_off() { Ok(None) } else { field.server_address().map(Some) }
+}
+
+pub(crate) fn passthrough(tls: &mut Section<'_>, name: &'static str) -> Vec<Passthrough> {
     let mut passthrough: Vec<Passthrough> = Vec::new();
-    for mut item in tls.sections("passthrough", MAX_PASSTHROUGH) {
-        let server_name = item.require("server_name", |field| match field.host_pattern()? {
-            name if name.parse::<IpAddr>().is_ok() => {
-                Err("must be a DNS name, because clients do not send an IP address as the server name".into())
-            }
-            name if passthrough.iter().any(|other| other.server_name == name) => {
-                Err(format!("{name} is listed more than once"))
-            }
-            name => Ok(name),
-        });
-        let address = item.require("address", |field| address(field, own));
-
-        let is_on =
-            item.field("send_proxy").is_some_and(|field| field.text().ok().and_then(parse_switch) == Some(true));
-        let send_proxy = if is_on { Some(ProxyVersion::V2) } else { send_proxy(&mut item) };
+    for mut item in tls.sections(name, MAX_PASSTHROUGH) {
+        let PassthroughItem { mut server_name, address, send_proxy } = PassthroughItem::read_fields(&mut item);
+        if let Some(name) = server_name.take_if(|name| passthrough.iter().any(|other| other.server_name == *name)) {
+            item.error("server_name", format!("{name} is listed more than once"));
+        }
 
         let is_loopback_turn =
             matches!(address, Some(Peer::Address(to)) if to.ip().is_loopback() && TURN_PORTS.contains(&to.port()));
@@ -51,21 +52,18 @@ pub(super) fn read(tls: &mut Section<'_>, own: &[SocketAddr]) -> Relays {
             passthrough.push(Passthrough { server_name, address, send_proxy });
         }
     }
-
-    let idle = tls.duration("relay_idle", defaults::RELAY_IDLE, SECOND, 7 * DAY);
-    if idle != defaults::RELAY_IDLE && !are_given(tls) {
-        tls.warn("relay_idle", "has no effect without tls.turn or tls.passthrough; WebSockets use tunnels.idle");
-    }
-
-    Relays { turn: turn.flatten(), passthrough, idle }
+    passthrough
 }
 
-fn address(field: &Field<'_>, own: &[SocketAddr]) -> Result<Peer, String> {
-    let peer = field.host_address()?;
-    if let Peer::Address(address) = peer
-        && let Some(listen) = own.iter().find(|listen| loops_back_to(address, **listen))
-    {
-        return Err(format!("{address} is this proxy itself, which listens on {listen}"));
+pub(crate) fn server_name(field: &Field<'_>) -> Result<String, String> {
+    let name = field.host_pattern()?;
+    if name.parse::<IpAddr>().is_ok() {
+        return Err("must be a DNS name, because clients do not send an IP address as the server name".into());
     }
-    Ok(peer)
+    Ok(name)
+}
+
+/// Reads a version of the PROXY protocol, or `true` for version 2.
+pub(crate) fn proxy_version(field: &Field<'_>) -> Result<Option<ProxyVersion>, String> {
+    if parse_switch(field.text()?) == Some(true) { Ok(Some(ProxyVersion::V2)) } else { shards::proxy_version(field) }
 }

@@ -2,58 +2,34 @@
 
 mod effect;
 
-use std::{net::SocketAddr, time::Duration};
+use std::sync::LazyLock;
 
 use bytes::Bytes;
-use http::HeaderValue;
 
-use super::{
-    front::{MAX_NETWORKS, headers},
-    listen::listen_references,
-    shards,
-};
 use crate::{
-    Admin, Backend, FixedResponse, Peer, Redirect, Route, RouteAction, Tls, loops_back_to,
+    Admin, Backend, FixedResponse, Redirect, Route, RouteAction, Tls,
     node::Value,
     report::clip,
-    routes::Forwarding,
+    routes::{Forwarding, MAX_ROUTES, Readiness, actions},
     section::{Field, Section},
-    units::MILLISECOND,
 };
 
-const MAX_ROUTES: usize = 1000;
-/// Maximum number of values in one condition.
-const MAX_VALUES: usize = 1000;
-const MAX_SERVERS: usize = 64;
 /// Maximum length of a path or URL.
 const MAX_URL: usize = 2048;
-const MAX_TIMEOUT: Duration = Duration::from_secs(30 * 86_400);
 const MAX_BODY: usize = 64 * 1024;
 
 const CONDITIONS: [&str; 4] = ["host", "path", "exact_path", "listen"];
-const ACTIONS: [&str; 4] = ["to", "redirect", "respond", "readiness"];
-/// Fields that only one action uses, each with that action.
-const OPTIONS: [(&str, &str); 10] = [
-    ("tls", "to"),
-    ("send_proxy", "to"),
-    ("replace_prefix", "to"),
-    ("request_headers", "to"),
-    ("timeout", "to"),
-    ("max_body", "to"),
-    ("keep_path", "redirect"),
-    ("status", "redirect"),
-    ("body", "respond"),
-    ("content_type", "respond"),
-];
+/// The name of each action, with the names of the options that only this action uses.
+static ACTIONS: LazyLock<Vec<(&str, Vec<&str>)>> = LazyLock::new(|| {
+    let names = actions().map(|settings| settings.0.into_iter().map(|entry| entry.name));
+    names.into_iter().filter_map(|mut names| Some((names.next()?, names.collect()))).collect()
+});
 
-type Listen<'a, 'b> = &'a [(Option<Field<'b>>, SocketAddr)];
-
-/// Reads the list. `listen` contains the configured listen addresses.
-pub(super) fn read(root: &mut Section<'_>, listen: Listen<'_, '_>, admin: &Admin, tls: Option<&Tls>) -> Vec<Route> {
+pub(super) fn read(root: &mut Section<'_>, admin: &Admin, tls: Option<&Tls>) -> Vec<Route> {
     let mut routes = Vec::new();
     let mut valid = Vec::new();
     for mut s in root.sections("routes", MAX_ROUTES) {
-        let route = route(&mut s, listen);
+        let route = route(&mut s);
 
         // Leave a route with an invalid condition out of the reachability check, where it would seem to match every
         // request.
@@ -70,20 +46,8 @@ pub(super) fn read(root: &mut Section<'_>, listen: Listen<'_, '_>, admin: &Admin
     routes
 }
 
-fn route(s: &mut Section<'_>, listen: Listen<'_, '_>) -> Route {
-    let route = Route {
-        hosts: s.values("host", MAX_VALUES, Field::host_pattern),
-        paths: s.values("path", MAX_VALUES, path),
-        exact_paths: s.values("exact_path", MAX_VALUES, path),
-        ignore_case: s.read("ignore_case", false, Field::boolean),
-        ignore_trailing_slash: s.read("ignore_trailing_slash", false, Field::boolean),
-        listen: listen_references(s, "listen", listen),
-        allow: s.field("allow").map(|_| s.values("allow", MAX_NETWORKS, Field::network)),
-        action: action(s, listen),
-        before_redirect: s.read("before_redirect", false, Field::boolean),
-        response_headers: headers(s, "response_headers"),
-        forwarding: forwarding(s),
-    };
+fn route(s: &mut Section<'_>) -> Route {
+    let route = Route { action: action(s), forwarding: forwarding(s), ..Route::read_fields(s) };
 
     if route.action == RouteAction::Shard && !route.response_headers.is_empty() {
         s.error(
@@ -112,7 +76,7 @@ fn route(s: &mut Section<'_>, listen: Listen<'_, '_>) -> Route {
     route
 }
 
-fn path(field: &Field<'_>) -> Result<String, String> {
+pub(crate) fn path(field: &Field<'_>) -> Result<String, String> {
     let text = field.text_up_to(MAX_URL)?;
     if !text.starts_with('/') {
         Err(format!("must start with '/', not \"{}\"", clip(text)))
@@ -125,24 +89,27 @@ fn path(field: &Field<'_>) -> Result<String, String> {
     }
 }
 
-fn action(s: &mut Section<'_>, listen: Listen<'_, '_>) -> RouteAction {
-    let readiness = s.read("readiness", false, Field::boolean);
+fn action(s: &mut Section<'_>) -> RouteAction {
+    let readiness = Readiness::read_fields(s).readiness;
     let given: Vec<_> = ACTIONS
-        .into_iter()
+        .iter()
+        .map(|(action, _)| *action)
         .filter(|name| if *name == "readiness" { readiness } else { s.field(name).is_some() })
         .collect();
     if let [first, second, ..] = given[..] {
         s.error(second, format!("cannot be combined with {first}; a route has at most one action"));
     }
 
-    for (option, action) in OPTIONS {
-        if s.field(option).is_some() && !given.contains(&action) {
-            s.error(option, format!("is only valid with {action}"));
+    for (action, options) in ACTIONS.iter() {
+        for option in options {
+            if s.has(option) && !given.contains(action) {
+                s.error(option, format!("is only valid with {action}"));
+            }
         }
     }
 
     match given.first().copied() {
-        Some("to") => RouteAction::Forward(backend(s, listen)),
+        Some("to") => RouteAction::Forward(Backend::read_fields(s)),
         Some("redirect") => RouteAction::Redirect(redirect(s)),
         Some("respond") => RouteAction::Respond(fixed_response(s)),
         Some(_) => RouteAction::Readiness,
@@ -150,33 +117,15 @@ fn action(s: &mut Section<'_>, listen: Listen<'_, '_>) -> RouteAction {
     }
 }
 
-fn backend(s: &mut Section<'_>, listen: Listen<'_, '_>) -> Backend {
-    let servers = s.values("to", MAX_SERVERS, |field| {
-        let server = field.host_address()?;
-        let is_own = |own: &SocketAddr| matches!(server, Peer::Address(to) if loops_back_to(to, *own));
-        match listen.iter().map(|(_, own)| *own).find(is_own) {
-            Some(own) => Err(format!("{server} is this proxy itself, which listens on {own}")),
-            None => Ok(server),
-        }
-    });
-    Backend { servers, tls: shards::tls(s), send_proxy: shards::send_proxy(s) }
-}
-
 fn forwarding(s: &mut Section<'_>) -> Forwarding {
-    let forwarding = Forwarding {
-        replace_prefix: s.optional("replace_prefix", replacement),
-        request_headers: headers(s, "request_headers"),
-        timeout: s.optional("timeout", |field| field.duration(100 * MILLISECOND, MAX_TIMEOUT)),
-        max_body: s.optional("max_body", |field| field.size(0, (1_usize << 30).saturating_mul(1024))),
-    };
-
+    let forwarding = Forwarding::read_fields(s);
     if forwarding.request_headers.iter().any(|(name, value)| name == "host" && value.is_empty()) {
         s.error("request_headers", "cannot remove Host, which every request needs");
     }
     forwarding
 }
 
-fn replacement(field: &Field<'_>) -> Result<String, String> {
+pub(crate) fn replacement(field: &Field<'_>) -> Result<String, String> {
     let text = if field.is_blank() { "/" } else { field.text_up_to(MAX_URL)? };
     let is_path = text.parse::<http::uri::PathAndQuery>().is_ok_and(|parsed| parsed.path() == text);
     if is_path && text.is_ascii() && text.starts_with('/') {
@@ -187,13 +136,7 @@ fn replacement(field: &Field<'_>) -> Result<String, String> {
 }
 
 fn redirect(s: &mut Section<'_>) -> Redirect {
-    let statuses = [("301", 301), ("302", 302), ("303", 303), ("307", 307), ("308", 308)];
-    let redirect = Redirect {
-        location: s.read("redirect", None, location),
-        keep_path: s.read("keep_path", true, Field::boolean),
-        status: s.optional("status", |field| field.choice(&statuses)),
-    };
-
+    let redirect = Redirect::read_fields(s);
     if redirect.keep_path && redirect.location.as_ref().is_some_and(|url| url.contains(['?', '#'])) {
         s.error("redirect", "has a query or fragment, so the request's path cannot be appended; set keep_path: false");
     }
@@ -204,7 +147,7 @@ fn redirect(s: &mut Section<'_>) -> Redirect {
 }
 
 /// Reads a URL, an absolute path, or the word `https`, for which it returns `None`.
-fn location(field: &Field<'_>) -> Result<Option<String>, String> {
+pub(crate) fn location(field: &Field<'_>) -> Result<Option<String>, String> {
     let text = field.text_up_to(MAX_URL)?;
     if text.eq_ignore_ascii_case("https") {
         return Ok(None);
@@ -218,21 +161,14 @@ fn location(field: &Field<'_>) -> Result<Option<String>, String> {
 }
 
 fn fixed_response(s: &mut Section<'_>) -> FixedResponse {
-    let response = FixedResponse {
-        status: s.number("respond", 200, 200, 599),
-        body: s.read("body", Bytes::new(), |field| match field.is_blank() {
-            true => Ok(Bytes::new()),
-            false => Ok(Bytes::copy_from_slice(field.text_up_to(MAX_BODY)?.as_bytes())),
-        }),
-        content_type: s.read(
-            "content_type",
-            HeaderValue::from_static("text/plain; charset=utf-8"),
-            Field::header_value,
-        ),
-    };
-
+    let response = FixedResponse::read_fields(s);
     if matches!(response.status, 204 | 205 | 304) && !response.body.is_empty() {
         s.error("body", format!("is not allowed with status {}", response.status));
     }
     response
+}
+
+pub(crate) fn body(field: &Field<'_>) -> Result<Bytes, String> {
+    let text = if field.is_blank() { "" } else { field.text_up_to(MAX_BODY)? };
+    Ok(Bytes::copy_from_slice(text.as_bytes()))
 }

@@ -9,9 +9,8 @@ use rustix::{fs::Access, process::geteuid};
 
 use super::systemd::systemd_default;
 use crate::{
-    Snapshot, defaults,
+    Snapshot,
     section::{Section, Switch},
-    units::{HOUR, SECOND},
 };
 
 const FILE_NAME: &str = "pins";
@@ -29,19 +28,19 @@ pub(super) fn read(root: &mut Section<'_>, has_shards: bool) -> Option<Snapshot>
                 Some(directory) => directory.join(FILE_NAME),
                 None => choose(default_paths(root.context.file)).filter(|_| is_needed)?,
             };
-            return Some(Snapshot { path, interval: defaults::SNAPSHOT_INTERVAL });
+            return Some(Snapshot { path, ..Snapshot::default() });
         }
     };
 
-    let interval = s.duration("interval", defaults::SNAPSHOT_INTERVAL, SECOND, HOUR);
+    let snapshot = Snapshot::read_fields(&mut s);
     if s.field("path").is_some() {
-        return Some(Snapshot { path: s.output("path")?, interval });
+        return Some(Snapshot { path: s.output("path")?, ..snapshot });
     }
 
     // The same configuration must work with and without systemd. Under systemd, the snapshot goes into the state
     // directory, because the sandbox makes the configuration's directory read-only.
     let directory = systemd_default(&s, "snapshot.path", "STATE_DIRECTORY").unwrap_or_else(|| s.context.base.into());
-    Some(Snapshot { path: directory.join(FILE_NAME), interval })
+    Some(Snapshot { path: directory.join(FILE_NAME), ..snapshot })
 }
 
 /// Returns the possible places of the snapshot outside systemd, in order of preference. Its name follows from that of

@@ -1,37 +1,26 @@
 //! Reader for the `tls` section.
 
-use std::{
-    net::SocketAddr,
-    path::{Path, PathBuf},
-};
+use std::path::{Path, PathBuf};
 
 use jiff::Timestamp;
 use rustls::pki_types::PrivateKeyDer;
 
-use super::{acme, listen::listen_references, relays};
+use super::acme;
 use crate::{
     CertificateFiles, Tls, TlsVersion, certificate,
     certificate::{Certificate, CertificateError},
-    defaults, secret,
+    secret,
     section::{Field, Section, Switch},
 };
 
 const MAX_CERTIFICATES: usize = 256;
-const MAX_NAMES: usize = 1000;
+pub(crate) const VERSIONS: [(&str, TlsVersion); 2] = [("1.2", TlsVersion::Tls12), ("1.3", TlsVersion::Tls13)];
 
-pub(super) fn read(mut s: Section<'_>, listen: &[(Option<Field<'_>>, SocketAddr)], has_cluster: bool) -> Tls {
-    let known = listen_references(&mut s, "listen", listen);
-    if known.is_empty() && s.all_valid(&["listen"]) {
+pub(super) fn read(mut s: Section<'_>, has_cluster: bool) -> Tls {
+    let tls = Tls::read_fields(&mut s);
+    if tls.listen.is_empty() && s.all_valid(&["listen"]) {
         s.error("listen", "must list the top-level listen addresses that use TLS");
     }
-
-    let versions = [("1.2", TlsVersion::Tls12), ("1.3", TlsVersion::Tls13)];
-    let min_version = s.read("min_version", defaults::TLS_MIN_VERSION, |field| {
-        // HAProxy and nginx write the version as `TLSv1.2`.
-        let number = field.text()?.trim_start_matches(|c: char| "TLSVtlsv ".contains(c));
-        versions.iter().find(|(name, _)| *name == number).map_or_else(|| field.choice(&versions), |found| Ok(found.1))
-    });
-    let http2 = s.read("http2", defaults::HTTP2, Field::boolean);
 
     let sections = s.sections("certificates", MAX_CERTIFICATES);
     let acme = if let Switch::On(section) = s.switch("acme") { Some(acme::read(section, has_cluster)) } else { None };
@@ -44,10 +33,13 @@ pub(super) fn read(mut s: Section<'_>, listen: &[(Option<Field<'_>>, SocketAddr)
 
     let is_only_source = sections.len() == 1 && acme.is_none();
     let certificates = sections.into_iter().filter_map(|section| files(section, is_only_source)).collect();
+    Tls { certificates, acme, ..tls }
+}
 
-    let own: Vec<_> = listen.iter().map(|(_, address)| *address).collect();
-    let relays = relays::read(&mut s, &own);
-    Tls { listen: known, certificates, acme, min_version, http2, relays }
+/// Reads a TLS version, which HAProxy and nginx write as `TLSv1.2`.
+pub(crate) fn version(field: &Field<'_>) -> Result<TlsVersion, String> {
+    let number = field.text()?.trim_start_matches(|c: char| "TLSVtlsv ".contains(c));
+    VERSIONS.iter().find(|(name, _)| *name == number).map_or_else(|| field.choice(&VERSIONS), |found| Ok(found.1))
 }
 
 /// Reads one certificate entry and loads its files, so that their errors are reported with all other errors.
@@ -56,7 +48,7 @@ fn files(mut s: Section<'_>, is_only_source: bool) -> Option<CertificateFiles> {
         return directory(s, is_only_source);
     }
 
-    let names = s.values("names", MAX_NAMES, Field::host_pattern);
+    let files = CertificateFiles::read_fields(&mut s);
     let chain = s.require("chain", |field| pem(field, certificate::read_chain));
     let key = match s.field("key") {
         Some(_) => s.require("key", |field| pem(field, certificate::read_key)),
@@ -84,7 +76,7 @@ fn files(mut s: Section<'_>, is_only_source: bool) -> Option<CertificateFiles> {
         }
     }
 
-    Some(CertificateFiles { chain: chain_path, key: key_path, names, directory: false })
+    Some(CertificateFiles { chain: chain_path, key: key_path, ..files })
 }
 
 /// Finds the key of an entry without `key` as HAProxy does: in the chain's file, or else in `FILE.key`.
@@ -119,7 +111,7 @@ fn directory(mut s: Section<'_>, is_only_source: bool) -> Option<CertificateFile
         }
         Ok(path)
     })?;
-    Some(CertificateFiles { chain: path.clone(), key: path, names: Vec::new(), directory: true })
+    Some(CertificateFiles { chain: path.clone(), key: path, directory: true, ..CertificateFiles::default() })
 }
 
 /// Reports the problems of one certificate in a directory.

@@ -2,9 +2,8 @@
 
 use super::systemd::{systemd_default, systemd_dir};
 use crate::{
-    Upgrade, defaults,
+    Upgrade,
     section::{Section, Switch},
-    units::{DAY, SECOND},
 };
 
 /// Maximum length of a Unix socket path on Linux (`sun_path` without the terminating NUL).
@@ -18,11 +17,11 @@ pub(super) fn read(root: &mut Section<'_>) -> Option<Upgrade> {
         Switch::Off => return None,
         Switch::Absent => {
             let socket = systemd_default(root, "upgrade", "RUNTIME_DIRECTORY")?.join(SOCKET_FILE);
-            return Some(Upgrade { socket, window: defaults::UPGRADE_WINDOW });
+            return Some(Upgrade { socket, ..Upgrade::default() });
         }
     };
 
-    let window = s.duration("window", defaults::UPGRADE_WINDOW, SECOND, 7 * DAY);
+    let upgrade = Upgrade::read_fields(&mut s);
     let default = if s.field("socket").is_none() { systemd_dir("RUNTIME_DIRECTORY") } else { None };
     let socket = default.map(|directory| directory.join(SOCKET_FILE)).or_else(|| s.output("socket"))?;
 
@@ -31,5 +30,5 @@ pub(super) fn read(root: &mut Section<'_>) -> Option<Upgrade> {
         s.error("socket", format!("is {length} bytes long; the limit for a Unix socket path is {MAX_PATH}"));
         return None;
     }
-    Some(Upgrade { socket, window })
+    Some(Upgrade { socket, ..upgrade })
 }

@@ -1,14 +1,14 @@
-//! Checks that `fields.yaml` and all examples match the configuration reader.
+//! Checks that the manual and all examples match the configuration reader.
 
 use std::{collections::BTreeSet, path::Path};
 
-use router_core::shard::Labels;
 use testkit::repository::{assert_matches_golden_file, examples, read, released, root, uncommented};
 
 use super::{
     super::{
-        Config, DnsRecord, DnsSource, Shards, defaults,
+        Config, DnsRecord, DnsSource, Shards,
         load::{check_without_files, read_source},
+        manual::Manual,
         report::Report,
     },
     fixture_dir,
@@ -46,16 +46,8 @@ fn examples_in_the_manual_are_valid() {
 #[test]
 fn full_example_matches_the_defaults() {
     let config = Config::parse(&full(), Path::new("full.yaml")).unwrap().config;
-    let dns = DnsSource {
-        record: DnsRecord::Srv { service: "_http._tcp.web.jitsi.svc.cluster.local".into() },
-        servers: Vec::new(),
-        hold_down: defaults::HOLD_DOWN,
-        min_refresh: defaults::MIN_REFRESH,
-        max_refresh: defaults::MAX_REFRESH,
-        weight: defaults::WEIGHT,
-        agent_port: None,
-        labels: Labels::default(),
-    };
+    let record = DnsRecord::Srv { service: "_http._tcp.web.jitsi.svc.cluster.local".into() };
+    let dns = DnsSource { record, ..DnsSource::default() };
     let shards = Shards { fixed: Vec::new(), dns: vec![dns], ..Shards::default() };
     assert_eq!(config, Config { shards, ..Config::default() });
 }
@@ -80,9 +72,7 @@ fn known_fields() -> BTreeSet<String> {
 
 #[test]
 fn example_and_docs_list_exactly_the_known_fields() {
-    let table = read("proxy/config/fields.yaml");
-    let paths = table.lines().filter_map(|line| line.strip_prefix("- path: "));
-    let documented: BTreeSet<String> = paths.map(str::to_owned).collect();
+    let documented: BTreeSet<String> = Manual::of_file().paths().into_iter().map(|(path, _)| path).collect();
     let (known_fields, example) = (known_fields(), full());
     assert!(known_fields.len() > 60, "{known_fields:?}");
     for path in &known_fields {
@@ -90,9 +80,9 @@ fn example_and_docs_list_exactly_the_known_fields() {
         assert!(example.contains(&format!("{name}:")), "full.yaml does not mention {path}");
     }
     let missing: Vec<_> = known_fields.difference(&documented).collect();
-    assert!(missing.is_empty(), "not in fields.yaml: {missing:?}");
+    assert!(missing.is_empty(), "read, but not declared: {missing:?}");
     let stale: Vec<_> = documented.difference(&known_fields).collect();
-    assert!(stale.is_empty(), "in fields.yaml, but unknown to the reader: {stale:?}");
+    assert!(stale.is_empty(), "declared, but never read: {stale:?}");
 }
 
 #[test]

@@ -2,7 +2,7 @@
 
 use std::{collections::HashMap, time::Duration};
 
-use proxy_config::{Backend, Config, Peer, ProxyVersion, TURN_SERVER, defaults, trust_store::TrustStore};
+use proxy_config::{Backend, Config, Peer, ProxyVersion, TURN_SERVER, trust_store::TrustStore};
 use proxy_routing::routing::service::{RouteTlsError, Service};
 
 /// The servers to which connections are relayed.
@@ -42,7 +42,7 @@ impl RelayServer {
 
 impl RelayServers {
     pub(super) fn new(config: &Config) -> Result<Self, RouteTlsError> {
-        let mut servers = Self { turn: None, passthrough: HashMap::new(), idle: defaults::RELAY_IDLE };
+        let mut servers = Self { turn: None, passthrough: HashMap::new(), idle: proxy_config::Relays::default().idle };
         let Some(relays) = config.tls.as_ref().map(|tls| &tls.relays) else { return Ok(servers) };
 
         servers.idle = relays.idle;

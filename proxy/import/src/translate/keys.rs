@@ -3,7 +3,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use proxy_config::defaults::ROOM_PARAMETER;
+use proxy_config::Rooms;
 
 use super::super::sections::{Block, Line};
 
@@ -48,7 +48,7 @@ impl Keys {
             _ => 2,
         };
         let best = (0..found.len()).min_by_key(|at| rank(&found[*at]));
-        keys.room = best.map_or_else(|| ROOM_PARAMETER.to_owned(), |at| found.remove(at));
+        keys.room = best.map_or_else(|| Rooms::default().parameter, |at| found.remove(at));
         keys.others = found;
 
         keys.expressions = lines().filter(|line| keys.uses_room(line)).filter_map(key).collect();

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeSet, HashMap};
 
-use proxy_config::defaults;
+use proxy_config::Rooms;
 
 use super::{
     condition::Acls,
@@ -136,7 +136,7 @@ fn report_differences(rules: &[&Line], acls: &Acls<'_>, keys: &Keys, present: &B
 
 /// Sets `rooms.parameter` and `rooms.other_parameters` if they differ from the defaults.
 fn set_parameters(keys: &Keys, draft: &mut Draft) {
-    if keys.room != defaults::ROOM_PARAMETER {
+    if keys.room != Rooms::default().parameter {
         draft.set("rooms", "parameter", quoted(&keys.room));
     }
     if !keys.others.is_empty() {
@@ -233,7 +233,7 @@ fn table(tokens: &mut Tokens<'_>, block: &Block, has_peers: bool, draft: &mut Dr
             },
             // When full, HAProxy evicts the oldest room but Roompin rejects new ones, so a small size is not copied.
             "size" => match size(tokens.word()) {
-                Some(size) if size > defaults::MAX_PINS as u64 || tokens.line.has("nopurge") => {
+                Some(size) if size > Rooms::default().max_pins as u64 || tokens.line.has("nopurge") => {
                     draft.set("rooms", "max_pins", tokens.clamp(size, 1, 100_000_000, "rooms.max_pins"));
                     fields.push("rooms.max_pins");
                 }

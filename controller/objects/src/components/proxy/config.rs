@@ -2,7 +2,7 @@
 
 use controller_api::{JITSI_LABEL, SHARD_STATE_LABEL};
 use ipnet::IpNet;
-use proxy_config::defaults::DRAIN_WINDOW;
+use proxy_config::Shutdown;
 use serde_json::{Map, Value, json};
 
 use super::common::ADMIN_PORT;
@@ -46,7 +46,7 @@ pub(super) fn config(model: &JitsiModel, proxy: &ProxyModel, has_room_key: bool)
         "log": { "format": "json" },
     });
 
-    if proxy.drain_window != DRAIN_WINDOW {
+    if proxy.drain_window != Shutdown::default().drain_window {
         generated["shutdown"] = json!({ "drain_window": format!("{}s", proxy.drain_window.as_secs()) });
     }
 

@@ -4,7 +4,7 @@ use k8s_openapi::api::{
     apps::v1::StatefulSetSpec,
     core::v1::{Service, ServicePort, ServiceSpec},
 };
-use proxy_config::defaults::DRAIN_DELAY;
+use proxy_config::Shutdown;
 
 use super::{
     common::{ADMIN_PORT, CONFIG_FILE, parts, secret_volume},
@@ -95,7 +95,8 @@ pub(super) fn stateful_set(model: &JitsiModel, proxy: &ProxyModel, secrets: &Jit
     // `ctl` finds the admin token through `ROOMPIN_CONFIG`.
     parts.env = vec![env::field("ROOMPIN_ADVERTISE", "status.podIP"), env::value("ROOMPIN_CONFIG", CONFIG_FILE)];
     parts.ports = vec![pod::port("http", HTTP_PORT), pod::port("admin", ADMIN_PORT), pod::port("mesh", MESH_PORT)];
-    parts.grace = i64::try_from((DRAIN_DELAY + proxy.drain_window).as_secs() + EXIT_MARGIN_SECONDS).ok();
+    parts.grace =
+        i64::try_from((Shutdown::default().drain_delay + proxy.drain_window).as_secs() + EXIT_MARGIN_SECONDS).ok();
 
     let spec = StatefulSetSpec {
         replicas: Some(proxy.replicas),

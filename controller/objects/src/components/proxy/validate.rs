@@ -1,7 +1,7 @@
 //! Validates `spec.proxy`, `spec.ingress` and `spec.gateway`.
 
 use controller_api::{HostName, JitsiSpec, ProxySpec, parse_time};
-use proxy_config::defaults::DRAIN_WINDOW;
+use proxy_config::Shutdown;
 
 use super::{
     common::to_yaml,
@@ -95,10 +95,10 @@ fn proxy(settings: &ProxySpec, spec: &JitsiSpec, defaults: &Defaults, problems: 
     }
 
     let drain_window = match &settings.drain_window {
-        None => DRAIN_WINDOW,
+        None => Shutdown::default().drain_window,
         Some(text) => parse_time(text).filter(|time| time.as_secs() <= 3600).unwrap_or_else(|| {
             problems.add("spec.proxy.drainWindow", "must be a duration from '1s' to '1h', such as '20s'");
-            DRAIN_WINDOW
+            Shutdown::default().drain_window
         }),
     };
 

@@ -1,13 +1,11 @@
 //! Reader for the items of `shards.kubernetes`.
 
-use std::{collections::HashMap, time::Duration};
+use std::collections::HashMap;
 
-use super::fields::{labels, port, weight};
 use crate::{
-    KubernetesSource, ServicePort, defaults,
+    KubernetesSource, ServicePort,
     report::clip,
     section::{Field, Section},
-    units::DAY,
 };
 
 /// Maximum length of a label key: a 253-character prefix, a slash and a 63-character name.
@@ -20,50 +18,19 @@ pub(super) fn source(
     mut s: Section<'_>,
     watched: &mut HashMap<(Option<String>, String), String>,
 ) -> Option<KubernetesSource> {
-    let namespace = s.optional("namespace", namespace);
-    let selector = s.read("selector", defaults::KUBERNETES_SELECTOR.to_owned(), selector);
-    let port_wanted = s.optional("port", service_port);
-
-    let shard_label = s.read("shard_label", defaults::SHARD_LABEL.to_owned(), label_key);
-    let pod_label = s.optional("pod_label", label_key);
-    let state_label = s.read("state_label", defaults::STATE_LABEL.to_owned(), label_key);
-    let release_label = s.read("release_label", defaults::RELEASE_LABEL.to_owned(), label_key);
-    let region_label = s.read("region_label", defaults::REGION_LABEL.to_owned(), label_key);
-
-    let kubeconfig = s.optional("kubeconfig", Field::file);
-    let hold_down = s.duration("hold_down", defaults::HOLD_DOWN, Duration::ZERO, DAY);
-    let weight = weight(&mut s);
-    let agent_port = port(&mut s, "agent_port");
-    let labels = labels(&mut s);
-
+    let source = KubernetesSource::read_fields(&mut s);
     if !s.all_valid(&["namespace", "selector"]) {
         return None;
     }
-    if let Some(first) = watched.insert((namespace.clone(), selector.clone()), s.full_path().to_owned()) {
+    if let Some(first) = watched.insert((source.namespace.clone(), source.selector.clone()), s.full_path().to_owned()) {
         s.error("selector", format!("is already watched by {first}"));
         return None;
     }
-
-    let port = port_wanted;
-    Some(KubernetesSource {
-        namespace,
-        selector,
-        port,
-        shard_label,
-        pod_label,
-        state_label,
-        release_label,
-        region_label,
-        kubeconfig,
-        hold_down,
-        weight,
-        agent_port,
-        labels,
-    })
+    Some(source)
 }
 
 /// Reads a namespace, which must be an RFC 1123 label.
-pub(in crate::read) fn namespace(field: &Field<'_>) -> Result<String, String> {
+pub(crate) fn namespace(field: &Field<'_>) -> Result<String, String> {
     let text = field.text()?;
     let is_allowed = |c: char| c.is_ascii_lowercase() || c.is_ascii_digit() || c == '-';
     let is_valid = text.len() <= 63 && text.chars().all(is_allowed) && !text.starts_with('-') && !text.ends_with('-');
@@ -75,7 +42,7 @@ pub(in crate::read) fn namespace(field: &Field<'_>) -> Result<String, String> {
 
 /// Reads a label selector. Only invalid characters and unbalanced parentheses are rejected here; the API server
 /// validates the rest.
-pub(in crate::read) fn selector(field: &Field<'_>) -> Result<String, String> {
+pub(crate) fn selector(field: &Field<'_>) -> Result<String, String> {
     let text = field.text_up_to(MAX_SELECTOR)?;
     let is_allowed = |c: char| c.is_ascii_alphanumeric() || "./_-=!,() ".contains(c);
     let is_balanced = text.matches('(').count() == text.matches(')').count();
@@ -85,7 +52,7 @@ pub(in crate::read) fn selector(field: &Field<'_>) -> Result<String, String> {
     Ok(text.to_owned())
 }
 
-pub(in crate::read) fn label_key(field: &Field<'_>) -> Result<String, String> {
+pub(crate) fn label_key(field: &Field<'_>) -> Result<String, String> {
     let text = field.text_up_to(MAX_LABEL)?;
     let is_allowed = |c: char| c.is_ascii_alphanumeric() || matches!(c, '.' | '_' | '-' | '/');
     if !text.chars().all(is_allowed) || text.matches('/').count() > 1 {
@@ -95,7 +62,7 @@ pub(in crate::read) fn label_key(field: &Field<'_>) -> Result<String, String> {
 }
 
 /// Reads a port number from 1 to 65535, or a port name.
-fn service_port(field: &Field<'_>) -> Result<ServicePort, String> {
+pub(crate) fn service_port(field: &Field<'_>) -> Result<ServicePort, String> {
     let text = field.text()?;
     if text.chars().all(|c| c.is_ascii_digit()) {
         return field.number(1, u16::MAX).map(ServicePort::Number);

@@ -4,8 +4,7 @@ use std::sync::{Mutex, atomic::AtomicBool};
 
 use k8s_openapi::serde_json::{Value, json};
 use kube::api::{DeleteParams, Patch, PatchParams, PostParams};
-use proxy_config::defaults;
-use router_core::{registry::ShardInput, shard::Labels};
+use router_core::registry::ShardInput;
 use testkit::{Cluster, Fault, eventually};
 use tokio::sync::{mpsc, watch};
 
@@ -17,21 +16,7 @@ const WAIT_TIMEOUT: Duration = Duration::from_secs(RESYNC_INTERVAL.as_secs() / 2
 
 /// Returns a source with the default selector and settings.
 pub(super) fn source() -> KubernetesSource {
-    KubernetesSource {
-        namespace: None,
-        selector: defaults::KUBERNETES_SELECTOR.into(),
-        port: None,
-        shard_label: defaults::SHARD_LABEL.into(),
-        pod_label: None,
-        state_label: defaults::STATE_LABEL.into(),
-        release_label: defaults::RELEASE_LABEL.into(),
-        region_label: defaults::REGION_LABEL.into(),
-        kubeconfig: None,
-        hold_down: defaults::HOLD_DOWN,
-        weight: 100,
-        agent_port: None,
-        labels: Labels::default(),
-    }
+    KubernetesSource::default()
 }
 
 /// A running source, with the lists and events that it has reported.
