@@ -7,8 +7,10 @@ mod recorders;
 use std::{ffi::OsString, io::Write, net::SocketAddr, path::PathBuf, process::ExitCode, time::Duration};
 
 use clap::{Args, Parser, Subcommand, ValueEnum};
-use controller_objects::jwt::Rules;
-use controller_rest::auth::{self, Guard, Keys, SidecarArgs};
+use controller_rest::{
+    auth::{self, Guard, Keys, SidecarArgs},
+    jwt::Rules,
+};
 
 pub(crate) use self::machines::Machines;
 pub(crate) use self::recorders::Recorders;

@@ -41,7 +41,11 @@ pub fn start(run: Run) -> ExitCode {
         // Creating the key server's client spawns a task, which requires a runtime.
         let guard = run.rest.guard().map_err(usage)?;
         let defaults = defaults(&run).map_err(usage)?;
-        serve(run, guard, defaults).await.map_err(|error| unavailable(&error))
+        let rest = Settings {
+            ownership: run.rest.sidecar_ownership == Switch::On,
+            webhook_tokens: run.recorders.tokens().map_err(usage)?,
+        };
+        serve(run, guard, defaults, rest).await.map_err(|error| unavailable(&error))
     })
 }
 
@@ -136,11 +140,10 @@ fn defaults(run: &Run) -> Result<Defaults, String> {
         service_account: run.pod_namespace.clone().zip(run.pod_service_account.clone()),
         webhook: None,
         adoption: run.recorders.adoption()?,
-        webhook_tokens: run.recorders.tokens()?,
     })
 }
 
-async fn serve(run: Run, guard: Guard, defaults: Defaults) -> anyhow::Result<()> {
+async fn serve(run: Run, guard: Guard, defaults: Defaults, rest: Settings) -> anyhow::Result<()> {
     // The error's own text already contains its sources.
     let config =
         Config::infer().await.map_err(|error| anyhow!("found neither a kubeconfig nor a service account: {error}"))?;
@@ -158,7 +161,7 @@ async fn serve(run: Run, guard: Guard, defaults: Defaults) -> anyhow::Result<()>
         identity: format!("{}_{:016x}", run.identity, common::random::generator().random::<u64>()),
         listen: run.listen,
         rest_listen: run.rest.address(),
-        rest: Settings { ownership: run.rest.sidecar_ownership == Switch::On },
+        rest,
         autoscaler_metrics: run.rest.autoscaler_metrics,
         defaults,
     };

@@ -55,7 +55,7 @@ const OBJECTS: Layers = &[
     &["build"],
     &["components", "contains", "kinds"],
     &["checks", "resources"],
-    &["jwt", "model", "quantity", "webhook"],
+    &["model", "quantity", "webhook"],
 ];
 
 const KUBERNETES: Layers = &[

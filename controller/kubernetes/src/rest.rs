@@ -18,7 +18,7 @@ use tokio::net::TcpListener;
 
 pub use self::kubernetes::{
     find,
-    state::{MANAGER, Parts, Rest, Settings},
+    state::{MANAGER, Parts, Rest, Settings, TokenRules},
     write,
 };
 

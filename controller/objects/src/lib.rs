@@ -9,7 +9,6 @@ pub mod build;
 pub mod checks;
 pub mod components;
 pub mod contains;
-pub mod jwt;
 pub mod kinds;
 pub mod model;
 mod quantity;

@@ -15,7 +15,7 @@ pub use self::{
     shard::{dependencies, shard},
 };
 pub use crate::checks::{
-    defaults::{Adoption, Defaults, TokenRules},
+    defaults::{Adoption, Defaults},
     dependency::{Dependency, DependencyKind, Existing},
     problems::Invalid,
 };

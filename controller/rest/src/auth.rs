@@ -13,13 +13,13 @@ use axum::{
     extract::{ConnectInfo, FromRequestParts},
     http::request::Parts,
 };
-use controller_objects::jwt::{Claims, Rules};
 
 pub(crate) use self::{keys::KeyError, sidecars::SidecarAccess};
 pub use self::{
     keys::{Fetch, KeyServer, http as key_server},
     sidecars::SidecarArgs,
 };
+use crate::jwt::{Claims, Rules};
 
 /// Source of the public keys.
 pub enum Keys {

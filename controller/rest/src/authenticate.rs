@@ -8,11 +8,11 @@ use axum::{
     middleware::Next,
     response::{IntoResponse, Response},
 };
-use controller_objects::jwt::{Claims, Rules, Token};
 
 use super::{
     auth::{self, Guard, KeyError, Keys, Scope, SidecarAccess},
     backend::Backend,
+    jwt::{self, Claims, Rules, Token},
     refusal::Refusal,
 };
 
@@ -59,7 +59,7 @@ async fn claims(
         return Err(unauthorized("missing", "missing Bearer token".to_owned()));
     }
 
-    let refuse = |error: controller_objects::jwt::Error| unauthorized(metric_label(&error), error.to_string());
+    let refuse = |error: jwt::Error| unauthorized(metric_label(&error), error.to_string());
     let token = Token::parse(token).map_err(refuse)?;
     let kid = token.kid().map_err(refuse)?;
     let now = backend.now();
@@ -74,7 +74,7 @@ async fn claims(
 
     let (claims, is_sidecar) = match token.verify(&sidecar_keys, &rules, now) {
         Ok(claims) => (claims, true),
-        Err(controller_objects::jwt::Error::Signature) => {
+        Err(jwt::Error::Signature) => {
             let found = match keys {
                 Keys::None => return Err(unauthorized("no_keys", "no public key is configured".to_owned())),
                 Keys::File(file) => file.get(now),
@@ -98,8 +98,8 @@ async fn claims(
     Ok(claims)
 }
 
-fn metric_label(error: &controller_objects::jwt::Error) -> &'static str {
-    use controller_objects::jwt::Error;
+fn metric_label(error: &jwt::Error) -> &'static str {
+    use jwt::Error;
     match error {
         Error::Malformed => "malformed",
         Error::Algorithm => "algorithm",

@@ -1,7 +1,7 @@
 //! The REST API of jitsi-autoscaler, for operators and sidecars: its routes, authentication, formats and metrics.
 //!
 //! The routes work on a [`backend::Backend`], which `controller-kubernetes` implements for pods and `controller-machines`
-//! for machines. This crate knows neither. It may use `controller-objects` and the crates below that.
+//! for machines. This crate knows neither. It may use `controller-plan` and `controller-api`.
 #![allow(missing_docs, reason = "internal crate: as for private items, a comment must add to the name")]
 
 pub mod audit;
@@ -14,6 +14,7 @@ pub mod fields;
 pub mod group;
 mod groups;
 mod health;
+pub mod jwt;
 mod layers;
 pub mod metrics;
 pub mod openapi;

@@ -3,10 +3,9 @@
 use std::{collections::BTreeMap, path::PathBuf, time::Duration};
 
 use clap::Args;
-use controller_objects::{
-    jwt,
-    validate::{Adoption, TokenRules},
-};
+use controller_kubernetes::rest::TokenRules;
+use controller_objects::validate::Adoption;
+use controller_rest::jwt;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{LabelSelector, LabelSelectorRequirement};
 use kube::core::Selector;
 

@@ -27,7 +27,7 @@ fn program() -> PathBuf {
 async fn responses_match_openapi_document_and_none_is_5xx() {
     let program = program();
     assert!(program.exists(), "{} is missing: make test-tools installs it", program.display());
-    let kit = RestFixture::with(Guard::Open, Settings { ownership: false }, false).await;
+    let kit = RestFixture::with(Guard::Open, Settings { ownership: false, ..Settings::default() }, false).await;
     kit.apply_shard().await;
     kit.create_pod("meet-0-jvb-0", "jvb", "10.0.0.10").await;
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();

@@ -118,7 +118,13 @@ async fn replica_stays_healthy_while_the_api_is_unreachable_and_loads_the_webhoo
 async fn caches_are_listed_again_after_their_resource_version_has_expired() {
     let kit = TestController::start().await;
     let client = kit.cluster.client_as("one").await;
-    let (rest, _caches) = support::rest(client, kit.namespace(), kit.defaults.clone(), Box::new(kit.cluster.clock()));
+    let (rest, _caches) = support::rest(
+        client,
+        kit.namespace(),
+        kit.defaults.clone(),
+        rest::Settings::default(),
+        Box::new(kit.cluster.clock()),
+    );
     kit.eventually("the caches are filled", async || rest.in_sync().is_ok()).await;
     let outage = kit.faults().outage("one");
     let _leader = kit.run("two").await;

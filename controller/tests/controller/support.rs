@@ -445,6 +445,7 @@ pub(crate) fn rest(
     client: Client,
     namespace: &str,
     defaults: Defaults,
+    settings: rest::Settings,
     clock: Box<dyn Fn() -> Timestamp + Send + Sync>,
 ) -> (Arc<Rest>, JoinHandle<()>) {
     let (rest, cache_future) = Rest::new(rest::Parts {
@@ -453,7 +454,7 @@ pub(crate) fn rest(
         metrics: Arc::new(Metrics::new()),
         defaults,
         guard: controller_rest::auth::Guard::Open,
-        settings: rest::Settings::default(),
+        settings,
         clock,
     });
     (rest, tokio::spawn(cache_future))

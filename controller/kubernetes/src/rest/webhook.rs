@@ -98,7 +98,7 @@ impl WebhookState {
 
         let bearer = request.headers().get(header::AUTHORIZATION).and_then(|value| value.to_str().ok());
         let bearer = bearer.and_then(|text| text.strip_prefix("Bearer "));
-        if let (Some(token), Some(rules)) = (bearer, &defaults.webhook_tokens) {
+        if let (Some(token), Some(rules)) = (bearer, &self.rest.settings.webhook_tokens) {
             return self.replays.check(token, rules, pod.metadata.uid.as_deref().unwrap_or_default(), self.rest.now());
         }
 

@@ -23,8 +23,6 @@ pub struct Defaults {
     pub webhook: Option<crate::webhook::Webhook>,
     /// Settings for managing recorders of Deployments that the controller does not own.
     pub adoption: Option<Adoption>,
-    /// Rules for signed tokens that recorders may use as an alternative way to authenticate.
-    pub webhook_tokens: Option<TokenRules>,
 }
 
 /// Settings for managing the recorders of external Deployments, as jibri-pod-controller does.
@@ -42,15 +40,6 @@ pub struct Adoption {
     pub unauthenticated: bool,
 }
 
-/// Rules for signed tokens that authenticate recorders.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct TokenRules {
-    /// Public keys, one of which must have signed the token.
-    pub keys: Vec<crate::jwt::PublicKey>,
-    /// Further requirements on the token.
-    pub rules: crate::jwt::Rules,
-}
-
 impl Default for Defaults {
     fn default() -> Self {
         Self {
@@ -63,7 +52,6 @@ impl Default for Defaults {
             service_account: None,
             webhook: None,
             adoption: None,
-            webhook_tokens: None,
         }
     }
 }

@@ -6,7 +6,6 @@
 use std::{collections::HashMap, path::PathBuf, sync::Arc, time::Duration};
 
 use common::error::error_chain;
-use controller_objects::jwt::{PublicKey, file_of};
 use futures_util::{
     FutureExt,
     future::{BoxFuture, Shared},
@@ -15,7 +14,10 @@ use jiff::{SignedDuration, Timestamp};
 use parking_lot::Mutex;
 use tokio::sync::Semaphore;
 
-use crate::metrics::RestMetrics;
+use crate::{
+    jwt::{PublicKey, file_of},
+    metrics::RestMetrics,
+};
 
 /// Maximum number of cached key IDs.
 const MAX_KNOWN_KEYS: usize = 64;

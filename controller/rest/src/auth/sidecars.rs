@@ -6,10 +6,10 @@
 
 use std::{path::PathBuf, sync::Arc};
 
-use controller_objects::jwt::{Claims, PublicKey, Rules};
 use jiff::Timestamp;
 
 use super::keys::{KeyError, KeyFile};
+use crate::jwt::{Claims, PublicKey, Rules};
 
 /// Flags that restrict the sidecars' tokens.
 #[derive(clap::Args, Clone, Debug, Default)]

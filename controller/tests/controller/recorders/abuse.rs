@@ -9,11 +9,8 @@ use std::{
 };
 
 use controller_kubernetes::rest::{self, Rest};
-use controller_objects::{
-    jwt::{self, PublicKey},
-    validate::{Defaults, TokenRules},
-    webhook::Webhook,
-};
+use controller_objects::{validate::Defaults, webhook::Webhook};
+use controller_rest::jwt::{self, PublicKey};
 use jiff::Timestamp;
 use k8s_openapi::api::core::v1::Pod;
 use kube::{Api, ResourceExt, api::ListParams};
@@ -59,15 +56,14 @@ impl WebhookFixture {
         let webhook = Webhook::new("http://here", b"0123456789abcdef");
         let key = include_str!("../../data/jwt/signer.pub.pem");
         let rules = jwt::Rules { audiences: vec!["roompin".to_owned()], issuers: vec!["jibri".to_owned()] };
-        let defaults = Defaults {
-            webhook: Some(webhook.clone()),
-            webhook_tokens: Some(TokenRules { keys: PublicKey::all_of(key).unwrap(), rules }),
-            ..Defaults::default()
-        };
+        let webhook_tokens = Some(rest::TokenRules { keys: PublicKey::all_of(key).unwrap(), rules });
+        let settings = rest::Settings { webhook_tokens, ..rest::Settings::default() };
+        let defaults = Defaults { webhook: Some(webhook.clone()), ..Defaults::default() };
         let client = cluster.client_as("webhook").await;
         // The clock is frozen, so that a stored report never becomes stale, however slow the machine is.
         let start = Timestamp::now();
-        let (rest, cache_task) = support::rest(client, cluster.namespace(), defaults, Box::new(move || start));
+        let (rest, cache_task) =
+            support::rest(client, cluster.namespace(), defaults, settings, Box::new(move || start));
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let address = listener.local_addr().unwrap();
         let serving = tokio::spawn(rest::serve_all(listener, rest.clone(), std::future::pending()));

@@ -40,7 +40,13 @@ impl RecorderFixture {
         let webhook = Some(Webhook::new("http://roompin-controller.test.svc:9090", b"0123456789abcdef"));
         let mut kit = TestController::with(ControlPlane::shared(), 3, Defaults { webhook, ..defaults }).await;
         let client = kit.cluster.client_as("webhook").await;
-        let (rest, task) = support::rest(client, kit.namespace(), kit.defaults.clone(), Box::new(kit.cluster.clock()));
+        let (rest, task) = support::rest(
+            client,
+            kit.namespace(),
+            kit.defaults.clone(),
+            rest::Settings::default(),
+            Box::new(kit.cluster.clock()),
+        );
         kit.tasks.push(task);
         kit.jibris.route(rest::router(&rest));
         Self(kit)

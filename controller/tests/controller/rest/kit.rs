@@ -77,7 +77,7 @@ impl RestFixture {
     /// Starts the REST API with the shard `meet-0`. Authentication is disabled, and any client may send reports for any
     /// instance.
     pub(crate) async fn open() -> Self {
-        let kit = Self::with(Guard::Open, Settings { ownership: false }, false).await;
+        let kit = Self::with(Guard::Open, Settings { ownership: false, ..Settings::default() }, false).await;
         kit.apply_shard().await;
         kit
     }

@@ -15,8 +15,10 @@ use axum::{
 use clap::{Args, Command, FromArgMatches};
 use controller::cli::Run;
 use controller_kubernetes::rest::Settings;
-use controller_objects::jwt::{self, Rules};
-use controller_rest::auth::{self, Fetch, Guard, KeyServer, Keys};
+use controller_rest::{
+    auth::{self, Fetch, Guard, KeyServer, Keys},
+    jwt::{self, Rules},
+};
 use serde_json::{Value, json};
 
 use super::kit::{NODE_PEER, RestFixture, RestResponse};
@@ -139,7 +141,7 @@ async fn key_of_the_sidecars_in_pods_can_only_report() {
     let matches = Run::augment_args(Command::new("run")).try_get_matches_from(args).unwrap();
     let guard = Run::from_arg_matches(&matches).unwrap().rest.guard().unwrap();
 
-    let kit = RestFixture::with(guard, Settings { ownership: false }, false).await;
+    let kit = RestFixture::with(guard, Settings { ownership: false, ..Settings::default() }, false).await;
     kit.apply_shard().await;
     kit.create_pod("meet-0-jvb-0", "jvb", "10.0.0.10").await;
     let token = |key| format!("Bearer {}", sign(key, "any", &claims(&kit, 3600)));

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use controller_api::{Jitsi, JitsiShard, SHARD_LABEL};
 use controller_objects::validate::Defaults;
-use controller_rest::{auth::Guard, refusal::Refusal};
+use controller_rest::{auth::Guard, jwt, refusal::Refusal};
 use futures_util::{FutureExt, future::select_all};
 use jiff::Timestamp;
 use k8s_openapi::api::core::v1::Pod;
@@ -26,12 +26,23 @@ pub struct Settings {
     /// Restricts each sidecar to its own instance: the token's subject must be the pod's name, or the request must come
     /// from the pod's address.
     pub ownership: bool,
+    /// Rules for signed tokens that recorders may use as an alternative way to authenticate.
+    pub webhook_tokens: Option<TokenRules>,
 }
 
 impl Default for Settings {
     fn default() -> Self {
-        Self { ownership: true }
+        Self { ownership: true, webhook_tokens: None }
     }
+}
+
+/// Rules for signed tokens that authenticate recorders.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct TokenRules {
+    /// Public keys, one of which must have signed the token.
+    pub keys: Vec<jwt::PublicKey>,
+    /// Further requirements on the token.
+    pub rules: jwt::Rules,
 }
 
 /// State of the REST API on Kubernetes.

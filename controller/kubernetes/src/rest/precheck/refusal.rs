@@ -1,7 +1,7 @@
 //! Reasons for rejecting a webhook request.
 
 use axum::http::StatusCode;
-use controller_objects::jwt;
+use controller_rest::jwt;
 
 /// Reason for rejecting a webhook request.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]

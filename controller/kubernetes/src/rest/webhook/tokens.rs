@@ -2,11 +2,12 @@
 
 use std::collections::HashMap;
 
-use controller_objects::{jwt::Token, validate::TokenRules};
+use controller_rest::jwt::Token;
 use jiff::{SignedDuration, Timestamp};
 use parking_lot::Mutex;
 
 use super::Refusal;
+use crate::rest::TokenRules;
 
 /// Maximum remaining lifetime of an accepted token. `ReplayGuard` records only in memory which pod used a token, and a
 /// longer-lived token could outlast that record.

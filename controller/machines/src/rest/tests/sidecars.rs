@@ -1,8 +1,8 @@
 //! Tests of the routes for sidecars.
 
-use controller_objects::jwt::Rules;
 use controller_rest::{
     auth::{Keys, SidecarArgs},
+    jwt::Rules,
     sidecar::report::Details,
 };
 use testkit::jwt::sign;

@@ -1,6 +1,7 @@
 //! Tests of token verification and key parsing.
 #![allow(clippy::unwrap_used, reason = "a test")]
 
+use base64::{Engine, engine::general_purpose::URL_SAFE_NO_PAD};
 use serde_json::{Value, json};
 use testkit::jwt::sign;
 
@@ -55,6 +56,7 @@ fn invalid_claims_are_rejected() {
         (json!({"iss": "other", "aud": "autoscaler", "exp": NOW + 60}), Error::Issuer),
         (json!({"aud": "autoscaler", "exp": NOW + 60}), Error::Issuer),
         (json!("text"), Error::Malformed),
+        (json!({"iss": ["sidecar"], "aud": "autoscaler", "exp": NOW + 60}), Error::Malformed),
         (json!({"iss": "sidecar", "aud": "autoscaler", "exp": "soon"}), Error::Malformed),
     ] {
         assert_eq!(check(&token(&rs256(), &claims)), Err(error), "{claims}");
@@ -97,7 +99,7 @@ fn tampered_token_is_rejected() {
     assert_eq!(parsed.verify(&[], &Rules::default(), now), Err(Error::Signature));
     let both = [foreign, keys()].concat();
     assert!(parsed.verify(&both, &Rules::default(), now).is_ok(), "both keys are valid during a rotation");
-    for malformed in ["", ".", "..", "a.b.c", "a.b", &"a".repeat(LIMIT + 1), &format!("{whole}.x")] {
+    for malformed in ["", ".", "..", "a.b.c", "a.b", &"a".repeat(MAX_TOKEN_BYTES + 1), &format!("{whole}.x")] {
         assert!(check(malformed).is_err(), "{malformed}");
     }
     let without_kid = token(&json!({"alg": "RS256"}), &valid_claims());
@@ -118,6 +120,8 @@ fn spki_and_pkcs1_keys_are_parsed() {
         "",
         "hello",
         "-----BEGIN PUBLIC KEY-----",
+        &both[..both.rfind("-----END").unwrap()],
+        &include_str!("../../../tests/data/jwt/signer.pub.pem").repeat(MAX_KEYS + 1),
         "-----BEGIN PUBLIC KEY-----\nAAAA\n-----END PUBLIC KEY-----",
         "-----BEGIN RSA PUBLIC KEY-----\nAAAA\n-----END RSA PUBLIC KEY-----",
         include_str!("../../../tests/data/jwt/elliptic.pub.pem"),
@@ -130,20 +134,26 @@ fn spki_and_pkcs1_keys_are_parsed() {
 }
 
 #[test]
-fn key_is_recognised_despite_the_other_label_and_trailing_bytes() {
-    use base64::engine::general_purpose::STANDARD;
-
+fn key_is_recognised_despite_the_other_label() {
     let spki = include_str!("../../../tests/data/jwt/signer.pub.pem");
     let pkcs1 = include_str!("../../../tests/data/jwt/signer.pkcs1.pem");
 
-    for file in [spki, pkcs1] {
-        let body: String = file.lines().filter(|line| !line.starts_with('-')).collect();
-        let body = STANDARD.encode([STANDARD.decode(body).unwrap(), vec![0; 3]].concat());
+    for file in [spki.replace(" PUBLIC KEY", " RSA PUBLIC KEY"), pkcs1.replace(" RSA PUBLIC KEY", " PUBLIC KEY")] {
+        assert_eq!(PublicKey::all_of(&file), Ok(keys()), "{file}");
+    }
+}
 
-        for label in ["PUBLIC KEY", "RSA PUBLIC KEY"] {
-            let pem = format!("-----BEGIN {label}-----\n{body}\n-----END {label}-----\n");
-            assert_eq!(PublicKey::all_of(&pem), Ok(keys()), "{pem}");
-        }
+/// A key that loaded in another form would not be recognised as that of the sidecars.
+#[test]
+fn trailing_bytes_give_the_same_key_or_an_error() {
+    for (file, expected) in [
+        (include_str!("../../../tests/data/jwt/signer.pub.pem"), Ok(keys())),
+        (include_str!("../../../tests/data/jwt/signer.pkcs1.pem"), Err(Error::Key)),
+    ] {
+        let block = pem::parse(file).unwrap();
+        let longer = pem::Pem::new(block.tag(), [block.contents(), &[0; 3]].concat());
+
+        assert_eq!(PublicKey::all_of(&pem::encode(&longer)), expected, "{file}");
     }
 }
 
