@@ -38,20 +38,19 @@ use std::{
         Arc,
         atomic::{AtomicBool, Ordering},
     },
-    time::Duration,
+    time::Instant,
 };
 
 use arc_swap::ArcSwap;
 use bytes::Bytes;
 use parking_lot::Mutex;
-use proxy_base::liveness::TASKS;
+use proxy_base::{liveness::TASKS, log::LogThrottle};
 use proxy_config::Peer;
 use router_core::cluster::{Lane, Node, ReplicaId};
 use tokio::{
     net::TcpListener,
     sync::{mpsc, watch},
     task::JoinHandle,
-    time::Instant,
 };
 
 pub(crate) use self::{advertise::AdvertiseError, table::LinkInfo};
@@ -64,11 +63,6 @@ pub use self::{
 };
 use self::{dial::Targets, hello::Hello, link::Link, noise::ReplayCache, peers::PeerList, table::Table};
 use crate::shards::discovery::Hosts;
-
-/// Minimum interval between warnings about rejected connections.
-const WARNING_INTERVAL: Duration = Duration::from_secs(10);
-/// Maximum time that [`MeshHandle::shutdown`] waits for links to close.
-const SHUTDOWN_TIMEOUT: Duration = Duration::from_millis(1500);
 
 /// Event reported by the mesh.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -159,7 +153,7 @@ impl Mesh {
             table: Arc::new(Table::new(Arc::clone(&counters), config.lanes)),
             counters,
             events,
-            last_warning: Mutex::new(None),
+            rejection_log: LogThrottle::default(),
             lookup_problem: Mutex::new(None),
             stop: watch::Sender::new(false),
         });
@@ -319,8 +313,7 @@ struct Shared {
     table: Arc<Table>,
     counters: Arc<Counters>,
     events: mpsc::Sender<MeshEvent>,
-    /// Time of the last warning about a rejected connection.
-    last_warning: Mutex<Option<Instant>>,
+    rejection_log: LogThrottle,
     lookup_problem: Mutex<Option<String>>,
     stop: watch::Sender<bool>,
 }
@@ -347,12 +340,7 @@ impl Shared {
 
     /// Rate-limits warnings about rejected connections, so that they cannot flood the log. Returns true if one is due.
     fn should_warn(&self) -> bool {
-        let mut last = self.last_warning.lock();
-        let due = last.is_none_or(|at| at.elapsed() >= WARNING_INTERVAL);
-        if due {
-            *last = Some(Instant::now());
-        }
-        due
+        self.rejection_log.due(Instant::now()).is_some()
     }
 
     /// Logs why an authenticated replica is rejected as incompatible.
