@@ -10,6 +10,7 @@ mod freebind;
 mod log;
 mod lost_shard;
 mod metrics;
+mod notify;
 mod operator;
 mod reload;
 mod shard_names;
