@@ -1,26 +1,41 @@
-//! Decodes text files in the encodings that editors commonly save.
+//! Decodes text files, and normalises their lines.
 
-/// Converts text to UTF-8 and removes its byte order mark. UTF-16 is recognised by that mark; input without one is
-/// returned unchanged.
-#[must_use]
-pub fn utf8(bytes: Vec<u8>) -> Vec<u8> {
-    match bytes.as_slice() {
-        [0xef, 0xbb, 0xbf, text @ ..] => text.to_vec(),
-        [0xff, 0xfe, text @ ..] => String::from_utf16le_lossy(text).into_bytes(),
-        [0xfe, 0xff, text @ ..] => String::from_utf16be_lossy(text).into_bytes(),
-        _ => bytes,
+use std::{borrow::Cow, io};
+
+use encoding_rs::UTF_8;
+
+/// The error for bytes that are not text. The message is meant to follow the file's name.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("line {line} is not UTF-8 text; save the file as UTF-8")]
+pub struct InvalidText {
+    /// Number of the first such line, starting at 1.
+    pub line: usize,
+}
+
+impl From<InvalidText> for io::Error {
+    fn from(error: InvalidText) -> Self {
+        Self::new(io::ErrorKind::InvalidData, error)
     }
 }
 
-/// Decodes Windows-1252, the legacy encoding of Western editors. It includes all printable characters of Latin-1.
+/// Decodes UTF-8, or the UTF-16 that a byte order mark announces, and removes that mark.
+///
+/// # Errors
+/// Fails on an invalid byte, and on NUL, which UTF-16 without its mark would otherwise leave in the text.
+pub fn decode(bytes: &[u8]) -> Result<String, InvalidText> {
+    let (text, _, is_malformed) = UTF_8.decode(bytes);
+
+    match text.find(|c| c == '\0' || (is_malformed && c == char::REPLACEMENT_CHARACTER)) {
+        Some(at) => Err(InvalidText { line: text[..at].replace("\r\n", "\n").split(['\n', '\r']).count() }),
+        None => Ok(text.into_owned()),
+    }
+}
+
+/// Like [`decode`], but replaces invalid bytes with U+FFFD. Use it only where they cannot become part of a value: for
+/// messages, and for PEM, which ignores whatever is outside its blocks (RFC 7468 §2) and allows only ASCII in them.
 #[must_use]
-pub fn windows_1252(bytes: &[u8]) -> String {
-    const FROM_0X80: &str = "€\u{81}‚ƒ„…†‡ˆ‰Š‹Œ\u{8d}Ž\u{8f}\u{90}‘’“”•–—˜™š›œ\u{9d}žŸ";
-    let decode = |byte: &u8| {
-        let special = byte.checked_sub(0x80).and_then(|index| FROM_0X80.chars().nth(index.into()));
-        special.unwrap_or(char::from(*byte))
-    };
-    bytes.iter().map(decode).collect()
+pub fn decode_lossy(bytes: &[u8]) -> Cow<'_, str> {
+    UTF_8.decode(bytes).0
 }
 
 /// Ends every line with a line feed, and empties the two lines of a Markdown code fence that encloses the whole text.
@@ -72,13 +87,23 @@ mod tests {
             units().flat_map(u16::to_le_bytes).collect(),
             units().flat_map(u16::to_be_bytes).collect::<Vec<u8>>(),
         ] {
-            assert_eq!(String::from_utf8(utf8(saved)).unwrap(), "é\r\n");
+            assert_eq!(decode(&saved).unwrap(), "é\r\n");
         }
-        assert_eq!(utf8(vec![0xff]), [0xff]);
+        assert_eq!(decode("\u{fffd}".as_bytes()).unwrap(), "\u{fffd}", "this character is valid text");
     }
 
     #[test]
-    fn windows_1252_is_decoded() {
-        assert_eq!(windows_1252(b"caf\xe9 \x80\x93\x96\x9f\xa0"), "café €“–Ÿ\u{a0}");
+    fn invalid_text_is_refused_with_its_line() {
+        for (what, bytes, line) in [
+            ("Windows-1252", &b"a\r\ncaf\xe9\r\n"[..], 2),
+            ("Windows-1251", b"a\r\r\xe7\xe0\xeb", 3),
+            ("a stray byte in a comment", b"caf\xc3\xa9\n# \x96\n", 2),
+            ("a truncated character", b"\xef\xbb\xbfa\ncaf\xc3", 2),
+            ("half a surrogate pair", b"\xff\xfea\0\n\0\x3d\xd8a\0", 2),
+            ("UTF-16 without its mark", b"a\0\n\0", 1),
+            ("UTF-32", b"\xff\xfe\0\0a\0\0\0", 1),
+        ] {
+            assert_eq!(decode(bytes), Err(InvalidText { line }), "{what}");
+        }
     }
 }

@@ -119,9 +119,6 @@ fn read(path: &Path) -> Result<(String, String), String> {
         return Err(format!("{name}: larger than 1 MiB"));
     }
 
-    let text = String::from_utf8(text::utf8(bytes)).unwrap_or_else(|error| text::windows_1252(error.as_bytes()));
-    if text.contains('\0') {
-        return Err(format!("{name}: not a text file, or UTF-16 without a byte order mark; save it as UTF-8"));
-    }
+    let text = text::decode(&bytes).map_err(|error| format!("{name}: {error}"))?;
     Ok((name, text))
 }

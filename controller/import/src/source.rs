@@ -100,8 +100,7 @@ const SWITCHES: &str = "coturn.enabled etherpad.enabled excalidraw.enabled jibri
 
 /// Parses the files, each given as its name and text. If `source` is `None`, it is detected from the files.
 pub(crate) fn load(source: Option<Source>, files: &[(String, String)]) -> Result<Input, String> {
-    let normalise = |text: &str| plain_lines(text.trim_start_matches('\u{feff}'));
-    let files: Vec<_> = files.iter().map(|(file, text)| (file.clone(), normalise(text))).collect();
+    let files: Vec<_> = files.iter().map(|(file, text)| (file.clone(), plain_lines(text))).collect();
     let first_file = files.first().map_or("", |(file, _)| file);
 
     if files.iter().all(|(_, text)| text.lines().all(|line| dotenv::is_ignored(line.trim()))) {

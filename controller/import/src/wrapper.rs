@@ -4,6 +4,7 @@
 //! They differ in the names of the keys, and in the map's place in the document.
 
 use base64::Engine;
+use common::text::{decode, decode_lossy};
 use serde_json::Value;
 
 use crate::{
@@ -157,14 +158,16 @@ impl Reader<'_> {
 
                 let Some(text) = node.text() else { continue };
 
-                let (text, position) = if kind == "Secret" && field == "data" {
+                let (bytes, position) = if kind == "Secret" && field == "data" {
                     let bytes = base64::engine::general_purpose::STANDARD.decode(text).unwrap_or_default();
-                    (String::from_utf8_lossy(&bytes).into_owned(), Position::Within(node.line))
+                    (bytes, Position::Within(node.line))
                 } else {
-                    (text.to_owned(), Position::After(node.line))
+                    (text.into(), Position::After(node.line))
                 };
 
-                if mentions(&text, JITSI_WORDS) {
+                // The entries of other applications need not be text.
+                if mentions(&decode_lossy(&bytes), JITSI_WORDS) {
+                    let text = decode(&bytes).map_err(|error| format!("{}: {error}", self.origin(node.line, key)))?;
                     let layers = self.read_embedded(&text, position)?;
                     releases.push(Release {
                         origin: self.origin(node.line, key),

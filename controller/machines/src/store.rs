@@ -143,7 +143,7 @@ impl Store {
             return Ok(Vec::new());
         }
 
-        let locations = read(&path).and_then(|bytes| parse(&common::text::utf8(bytes)));
+        let locations = read_text(&path).and_then(|text| parse(text.as_bytes()));
         locations.map_err(|error| format!("{}: {error}", path.display()))
     }
 
@@ -203,13 +203,17 @@ pub(super) fn read(path: &Path) -> Result<Vec<u8>, String> {
     Ok(bytes)
 }
 
+fn read_text(path: &Path) -> Result<String, String> {
+    common::text::decode(&read(path)?).map_err(|error| error.to_string())
+}
+
 fn read_group(path: &Path, name: &str) -> Result<StoredGroup, String> {
     #[derive(Deserialize)]
     struct Header {
         format: u32,
     }
 
-    let bytes = common::text::utf8(read(path)?);
+    let bytes = read_text(path)?.into_bytes();
     // Check the format version first. A later format may have other fields, and errors about those would be misleading.
     if let Ok(Header { format }) = serde_json::from_slice(&bytes)
         && format != FORMAT

@@ -72,8 +72,8 @@ impl Recorders {
         let Some(file) = &self.webhook_jwt_key else { return Ok(None) };
 
         let describe_error = |error: &dyn std::fmt::Display| format!("--webhook-jwt-key {}: {error}", file.display());
-        let text = std::fs::read(file).map_err(|error| describe_error(&error))?;
-        let text = String::from_utf8_lossy(&common::text::utf8(text)).into_owned();
+        let bytes = std::fs::read(file).map_err(|error| describe_error(&error))?;
+        let text = common::text::decode_lossy(&bytes);
 
         Ok(Some(TokenRules {
             keys: jwt::PublicKey::all_of(&text).map_err(|error| describe_error(&error))?,

@@ -154,7 +154,7 @@ pub fn list(directory: &Path) -> Result<Vec<PathBuf>, CertificateError> {
     Ok(chains)
 }
 
-/// Reads a small text file and converts it to UTF-8.
+/// Reads a PEM file and converts it to UTF-8.
 ///
 /// # Errors
 /// Fails if the file is missing, too large or not a regular file.
@@ -166,7 +166,11 @@ pub fn read(path: &Path) -> Result<Vec<u8>, CertificateError> {
 
     let mut content = Vec::new();
     File::open(path)?.take(MAX_BYTES + 1).read_to_end(&mut content)?;
-    if content.len() as u64 > MAX_BYTES { Err(CertificateError::TooLarge) } else { Ok(common::text::utf8(content)) }
+    if content.len() as u64 > MAX_BYTES {
+        Err(CertificateError::TooLarge)
+    } else {
+        Ok(common::text::decode_lossy(&content).as_bytes().into())
+    }
 }
 
 /// Returns the cryptography provider for TLS. With its default key exchanges, a client that offers P-384 but not

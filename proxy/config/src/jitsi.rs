@@ -141,8 +141,8 @@ fn credentials(section: &mut Section<'_>) -> Option<HeaderValue> {
 
 /// Reads a file with `user:password` (RFC 7617), or with the value of an `Authorization` header.
 fn read_authorization(path: &Path) -> Result<HeaderValue, SecretError> {
-    let content = common::text::utf8(secret::read_raw(path)?);
-    let line = content.trim_ascii();
+    let content = secret::read_text(path)?;
+    let line = content.as_bytes().trim_ascii();
     let invalid = || io::Error::other("must contain one line: user:password, or Basic or Bearer and a token");
 
     let has_scheme = [b"basic ".as_slice(), b"bearer "].iter().any(|it| line.to_ascii_lowercase().starts_with(it));

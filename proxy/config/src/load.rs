@@ -38,8 +38,7 @@ impl Config {
     /// # Errors
     /// Returns all errors in the file, or the reason why it cannot be read.
     pub fn load(path: &Path) -> Result<Loaded, ConfigErrors> {
-        let (source, encoding_warning) = read_text(path)?;
-        Ok(Self::parse(&source, path)?.with_warnings(encoding_warning))
+        Self::parse(&read_text(path)?, path)
     }
 
     /// Parses and validates the text of a file. `path` appears in messages, and relative paths are resolved against its
@@ -95,8 +94,7 @@ impl Admin {
             if errors.is_empty() { admin.ok_or(errors) } else { Err(errors) }
         };
 
-        let (source, _) = read_text(path)?;
-        explaining_lookalikes(&source, path, read).map(|(admin, _)| admin)
+        explaining_lookalikes(&read_text(path)?, path, read).map(|(admin, _)| admin)
     }
 }
 
@@ -166,19 +164,15 @@ fn with_root<T>(source: &str, path: &Path, report: &Report, read: impl FnOnce(&m
     Some(read(&mut section))
 }
 
-/// Reads and decodes a file. Also returns a warning if its encoding had to be guessed.
-fn read_text(path: &Path) -> Result<(String, Option<Finding>), ConfigErrors> {
-    let bytes = read_bounded(path).map_err(|error| ConfigErrors {
+fn read_text(path: &Path) -> Result<String, ConfigErrors> {
+    read_bounded(path).map_err(|error| ConfigErrors {
         named_files: Vec::new(),
         file: path.to_owned(),
         findings: vec![file_level_finding(error.to_string())],
-    })?;
-    let (text, line) = super::text::decode(bytes);
-    let warning = line.map(|line| format!("line {line} is not UTF-8, so invalid bytes are read as Windows-1252"));
-    Ok((text, warning.map(file_level_finding)))
+    })
 }
 
-fn read_bounded(path: &Path) -> io::Result<Vec<u8>> {
+fn read_bounded(path: &Path) -> io::Result<String> {
     let file = File::open(path)?;
     if file.metadata()?.is_dir() {
         return Err(io::Error::other("is a directory, not a file"));
@@ -189,7 +183,7 @@ fn read_bounded(path: &Path) -> io::Result<Vec<u8>> {
     if bytes.len() > MAX_FILE_BYTES {
         return Err(io::Error::other("larger than 1MiB"));
     }
-    Ok(bytes)
+    Ok(common::text::decode(&bytes)?)
 }
 
 fn file_level_finding(message: String) -> Finding {

@@ -33,7 +33,8 @@ pub enum SecretError {
     NotAKey(#[from] KeyError),
 }
 
-/// Reads a file and trims trailing whitespace, because editors add newlines.
+/// Reads a file and trims trailing whitespace, because editors add newlines. The content is not decoded: the key for
+/// hashing room names may consist of any bytes, as long as all replicas use the same key.
 ///
 /// # Errors
 /// Fails if the file is unreadable, too large, or empty after trimming.
@@ -48,22 +49,23 @@ pub fn read(path: &Path) -> Result<Vec<u8>, SecretError> {
 /// # Errors
 /// Fails like [`read`], or with [`SecretError::NotAKey`].
 pub fn read_mesh_key(path: &Path) -> Result<MeshKey, SecretError> {
-    match read_text(path)?.as_slice() {
+    // The file holds either ASCII text or the key's raw bytes.
+    let content = read_raw(path)?;
+    let text = common::text::decode(&content).ok().filter(|text| text.is_ascii());
+
+    match text.map_or(content, String::into_bytes).as_slice() {
         [] => Err(SecretError::Empty),
         content => Ok(MeshKey::parse(content)?),
     }
 }
 
-/// Reads a file and removes the byte order mark if the content is text. The key for hashing room names is not read this
-/// way: it may consist of any bytes, as long as all replicas use the same key.
-fn read_text(path: &Path) -> Result<Vec<u8>, SecretError> {
-    let content = read_raw(path)?;
-    let text = common::text::utf8(content.clone());
-    Ok(if text.is_ascii() { text } else { content })
+/// Reads a text file.
+pub(crate) fn read_text(path: &Path) -> Result<String, SecretError> {
+    Ok(common::text::decode(&read_raw(path)?).map_err(io::Error::from)?)
 }
 
 /// Reads a file without changing its content.
-pub(crate) fn read_raw(path: &Path) -> Result<Vec<u8>, SecretError> {
+fn read_raw(path: &Path) -> Result<Vec<u8>, SecretError> {
     // Check the type first, because opening a FIFO blocks until it has a writer.
     if !path.metadata()?.is_file() {
         return Err(io::Error::other("not a file").into());
@@ -83,10 +85,9 @@ pub(crate) fn read_raw(path: &Path) -> Result<Vec<u8>, SecretError> {
 /// # Errors
 /// Fails like [`read`], or with [`SecretError::NotAToken`].
 pub fn read_token(path: &Path) -> Result<String, SecretError> {
-    let content = read_text(path)?;
-    match content.trim_ascii() {
-        [] => Err(SecretError::Empty),
-        token if token.iter().all(u8::is_ascii_graphic) => Ok(String::from_utf8_lossy(token).into_owned()),
+    match read_text(path)?.trim_ascii() {
+        "" => Err(SecretError::Empty),
+        token if token.bytes().all(|byte| byte.is_ascii_graphic()) => Ok(token.to_owned()),
         _ => Err(SecretError::NotAToken),
     }
 }

@@ -44,7 +44,7 @@ impl ShardModule {
     /// # Errors
     /// Fails if the file is unreadable, or has no key or an invalid one.
     pub fn read_keys(path: &Path) -> Result<Vec<Vec<u8>>, SecretError> {
-        let text = common::text::utf8(secret::read_raw(path)?);
+        let text = secret::read_text(path)?.into_bytes();
         let lines = text.split(|byte| b"\r\n".contains(byte)).map(<[u8]>::trim_ascii);
         let keys: Vec<_> = lines.filter(|line| !line.is_empty() && !line.starts_with(b"#")).map(Vec::from).collect();
 

@@ -178,8 +178,7 @@ fn encoding_and_line_endings_do_not_affect_parsing() {
     let before = read();
     for utf16 in [false, true] {
         for name in ["roompin.yaml", "token", "mesh.key", "tls.crt", "tls.key"] {
-            let text =
-                String::from_utf8(common::text::utf8(fs::read(file(name)).unwrap())).unwrap().replace("\r\n", "\n");
+            let text = common::text::decode(&fs::read(file(name)).unwrap()).unwrap().replace("\r\n", "\n");
             let text = format!("\u{feff}{}\r\n\r\n", text.trim_end().replace('\n', "\r\n"));
             let wide = || text.encode_utf16().flat_map(u16::to_le_bytes).collect();
             fs::write(file(name), if utf16 { wide() } else { text.clone().into_bytes() }).unwrap();

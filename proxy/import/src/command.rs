@@ -246,7 +246,7 @@ fn read_referenced(path: &Path) -> Result<String, FileError> {
     read(path, MAX_MAP_BYTES).map_err(|error| error.downcast().unwrap_or(FileError::Unreadable))
 }
 
-/// Reads at most `limit` bytes of text. Invalid UTF-8 is replaced, since only ASCII is significant.
+/// Reads at most `limit` bytes of text.
 fn read(path: &Path, limit: u64) -> io::Result<String> {
     let file = fs::File::open(path)?;
     let size = file.metadata()?.len();
@@ -259,5 +259,5 @@ fn read(path: &Path, limit: u64) -> io::Result<String> {
     if file.take(limit + 1).read_to_end(&mut bytes)? as u64 > limit {
         return Err(io::Error::other(format!("exceeds the limit of {} MiB", limit >> 20)));
     }
-    Ok(String::from_utf8_lossy(&common::text::utf8(bytes)).into_owned())
+    common::text::decode(&bytes).map_err(|error| io::Error::other(FileError::InvalidText(error)))
 }

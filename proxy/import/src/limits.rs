@@ -2,6 +2,8 @@
 
 use std::fmt;
 
+use common::text::InvalidText;
+
 use crate::draft::{Draft, ShardAddress};
 
 /// Maximum size of one of HAProxy's configuration files.
@@ -92,6 +94,8 @@ pub(crate) enum FileError {
     Unreadable,
     #[error("has {size} bytes, and the limit is {} MiB", limit >> 20)]
     TooLarge { size: u64, limit: u64 },
+    #[error("cannot be read: {0}")]
+    InvalidText(InvalidText),
 }
 
 /// Refuses a draft with more shards or name servers than a configuration can hold.

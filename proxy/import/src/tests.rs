@@ -68,7 +68,7 @@ fn checked(yaml: &str) -> Loaded {
 }
 
 /// Runs the command with `--quiet` on a file that holds `text`. Returns the result and the report, or the error.
-fn run(text: &str, arguments: &[&str]) -> Result<(String, String), String> {
+fn run(text: impl AsRef<[u8]>, arguments: &[&str]) -> Result<(String, String), String> {
     let directory = tempfile::tempdir().unwrap();
     let file = directory.path().join("haproxy.cfg");
     fs::write(&file, text).unwrap();

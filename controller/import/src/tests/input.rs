@@ -2,6 +2,7 @@
 
 use std::{fs, os::unix::fs::PermissionsExt, path::Path, process::ExitCode};
 
+use base64::{Engine, prelude::BASE64_STANDARD};
 use clap::Parser;
 
 use super::{Docker, JitsiHelm, accept, convert, report};
@@ -10,7 +11,7 @@ use crate::{Import, setting::MAX_BYTES};
 #[test]
 fn env_files_are_read_as_compose_reads_them() {
     for (text, expected) in [
-        ("\u{feff}# comment\r\n\r\n  export JWT_APP_ID = a b # comment\r\n", "a b"),
+        ("# comment\r\n\r\n  export JWT_APP_ID = a b # comment\r\n", "a b"),
         ("JWT_APP_ID: a=b", "a=b"),
         ("JWT_APP_ID=a#b=c", "a#b=c"),
         (r#"JWT_APP_ID="a # \"b\"\n\$c" # comment"#, "a # \"b\"\n$c"),
@@ -82,7 +83,7 @@ fn invalid_input_or_result_writes_nothing() {
         (&"#".repeat(MAX_BYTES + 1), "in: larger than 1 MiB"),
         ("", "in: the file is empty"),
         ("\u{feff}# PUBLIC_URL=a.org\r\n\r\n", "in: the file is empty, or has only comments"),
-        ("A\0=\0", "in: not a text file"),
+        ("A\0=\0", "in: line 1 is not UTF-8 text"),
     ] {
         let (code, report) = run(directory.path(), content);
         assert!(code == ExitCode::from(78) && report.contains(expected), "{report}");
@@ -91,13 +92,31 @@ fn invalid_input_or_result_writes_nothing() {
 }
 
 #[test]
-fn utf16_and_windows_1252_are_read() {
-    let utf16 = "\u{feff}PUBLIC_URL=a.org\r\nJWT_APP_ID=café".encode_utf16().flat_map(u16::to_le_bytes).collect();
+fn byte_order_mark_selects_the_encoding() {
+    let text = "\u{feff}PUBLIC_URL=a.org\r\nJWT_APP_ID=café";
 
-    for content in [utf16, b"PUBLIC_URL=a.org\r\nJWT_APP_ID=caf\xe9".to_vec()] {
+    for content in [text.into(), text.encode_utf16().flat_map(u16::to_le_bytes).collect::<Vec<_>>()] {
         let directory = tempfile::tempdir().unwrap();
-        _ = run(directory.path(), content);
+        assert_eq!(run(directory.path(), content).0, ExitCode::SUCCESS);
         assert!(fs::read_to_string(directory.path().join("out")).unwrap().contains("JWT_APP_ID: café"));
+    }
+}
+
+#[test]
+fn legacy_encoding_is_refused_with_its_line() {
+    let values = BASE64_STANDARD.encode(b"publicURL: a.org\ntz: \xe9\n");
+    let secret = format!("apiVersion: v1\nkind: Secret\ndata: {{values.yaml: {values}}}");
+
+    for (content, expected) in [
+        (&b"PUBLIC_URL=a.org\nJWT_APP_ID=\xe7\xe0\xeb"[..], "in: line 2"),
+        (b"PUBLIC_URL=a.org\nJWT_APP_ID=caf\xc3\xa9\n# \x96", "in: line 3"),
+        (secret.as_bytes(), "in:3: values.yaml: line 2"),
+    ] {
+        let directory = tempfile::tempdir().unwrap();
+        let (code, report) = run(directory.path(), content);
+
+        assert!(report.contains(&format!("{expected} is not UTF-8 text; save the file as UTF-8")), "{report}");
+        assert!(code == ExitCode::from(78) && !directory.path().join("out").exists());
     }
 }
 

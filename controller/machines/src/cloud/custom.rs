@@ -190,9 +190,10 @@ impl Custom {
         let output =
             self.run(script, command, MAX_LIST_SIZE).await.map_err(|error| Error::NotDone(error.to_string()))?;
 
-        let machines = match (output.into_complete().map(common::text::utf8), group) {
-            (Some(output), Some(group)) => parse_group_list(&output, group),
-            (Some(output), None) => parse_list(&output, &self.owner),
+        let machines = match (output.into_complete().map(|bytes| common::text::decode(&bytes)), group) {
+            (Some(Ok(output)), Some(group)) => parse_group_list(output.as_bytes(), group),
+            (Some(Ok(output)), None) => parse_list(output.as_bytes(), &self.owner),
+            (Some(Err(error)), _) => Err(format!("line {} of the output is not UTF-8 text; print UTF-8", error.line)),
             (None, _) => Err(format!("the output is larger than {} MiB", MAX_LIST_SIZE >> 20)),
         };
         machines.map_err(|error| Error::NotDone(format!("{}: {error}", script.display())))

@@ -46,16 +46,19 @@ pub(super) fn path(text: &str) -> PathBuf {
     }
 }
 
-/// Reads a text file in UTF-8, UTF-16 or Windows-1252.
+/// Reads a text file.
 pub(super) fn read(path: &Path) -> io::Result<String> {
+    Ok(common::text::decode(&read_bytes(path)?)?)
+}
+
+/// Reads a file of limited size.
+pub(super) fn read_bytes(path: &Path) -> io::Result<Vec<u8>> {
     let mut bytes = Vec::new();
     File::open(path)?.take(MAX_FILE_SIZE + 1).read_to_end(&mut bytes)?;
     if bytes.len() as u64 > MAX_FILE_SIZE {
         return Err(io::Error::other(format!("the file is larger than {} MiB", MAX_FILE_SIZE >> 20)));
     }
-
-    Ok(String::from_utf8(common::text::utf8(bytes))
-        .unwrap_or_else(|error| common::text::windows_1252(error.as_bytes())))
+    Ok(bytes)
 }
 
 /// Reads a configuration file and parses it. Each error starts with the file's path.

@@ -14,8 +14,7 @@ const MAX_ERRORS: usize = 20;
 /// Parses a groups file, which contains either `{"groupEntries": […]}` or the response of `GET /groups`. The error
 /// lists the line, group and field of each problem. The caller should prefix it with the file's name.
 pub(crate) fn parse_file(bytes: &[u8], defaults: &GroupDefaults) -> Result<Vec<Definition>, String> {
-    let text =
-        String::from_utf8(text::utf8(bytes.to_vec())).unwrap_or_else(|error| text::windows_1252(error.as_bytes()));
+    let text = text::decode(bytes).map_err(|error| error.to_string())?;
     let document: Value = serde_json::from_str(&text).map_err(|error| format!("invalid JSON: {error}"))?;
 
     let list = ["groupEntries", "instanceGroups"].into_iter().find_map(|key| Some((key, document[key].as_array()?)));

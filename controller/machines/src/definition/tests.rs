@@ -36,13 +36,16 @@ fn group_in_the_autoscaler_format_is_loaded() {
 }
 
 #[test]
-fn groups_file_may_be_in_any_common_encoding() {
+fn groups_file_may_be_in_utf8_or_utf16_only() {
     let text = json!({"groupEntries": [with("name", json!("brücke"))]}).to_string();
     let utf16: Vec<u8> = format!("\u{feff}{text}").encode_utf16().flat_map(u16::to_le_bytes).collect();
     let latin1: Vec<u8> = text.chars().map(|c| u8::try_from(c).unwrap()).collect();
-    for bytes in [format!("\u{feff}{text}\r\n").into_bytes(), utf16, latin1] {
+    for bytes in [format!("\u{feff}{text}\r\n").into_bytes(), utf16] {
         assert_eq!(parse_file(&bytes, &GroupDefaults::default()).unwrap()[0].name, "brücke");
     }
+
+    let error = parse_file(&latin1, &GroupDefaults::default()).unwrap_err();
+    assert_eq!(error, "line 1 is not UTF-8 text; save the file as UTF-8");
 }
 
 #[test]

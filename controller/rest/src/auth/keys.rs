@@ -233,7 +233,7 @@ pub fn http(base: &str) -> anyhow::Result<Fetch> {
 
             let body = axum::body::to_bytes(axum::body::Body::new(response.into_body()), MAX_FILE_SIZE).await;
             let body = body.map_err(|_| "the response is too large or incomplete".to_owned())?;
-            Ok(String::from_utf8(body.to_vec()).ok())
+            Ok(Some(common::text::decode_lossy(&body).into_owned()))
         })
     }))
 }
@@ -258,8 +258,7 @@ impl KeyFile {
             return found.clone();
         }
 
-        let text =
-            std::fs::read(&self.path).map(|text| String::from_utf8_lossy(&common::text::utf8(text)).into_owned());
+        let text = std::fs::read(&self.path).map(|bytes| common::text::decode_lossy(&bytes).into_owned());
         let found = match text {
             Ok(text) if text.len() <= MAX_FILE_SIZE => PublicKey::all_of(&text)
                 .map(Arc::new)

@@ -61,13 +61,39 @@ fn invisible_character_in_a_valid_file_is_a_warning_except_in_comments() {
 }
 
 #[test]
-fn legacy_encoding_is_read_with_a_warning() {
-    let directory = tempfile::tempdir().unwrap();
-    let file = directory.path().join("roompin.yaml");
-    fs::write(&file, [SHARD.as_bytes(), b"rooms: {banned: [caf\xe9, sp\xc3\xa4m]}\n"].concat()).unwrap();
-    let loaded = Config::load(&file).unwrap();
-    assert_eq!(loaded.config.rooms, with_shard("rooms: {banned: [café, späm]}").config.rooms);
-    assert_eq!(loaded.warnings[0].message, "line 2 is not UTF-8, so invalid bytes are read as Windows-1252");
+fn file_in_a_legacy_encoding_is_refused_with_its_name_and_line() {
+    let directory = fixture_dir();
+    let file = |name: &str| directory.path().join(name);
+    // "зал" in Windows-1251, which Windows-1252 would turn into "çàë".
+    let legacy = b"\xe7\xe0\xeb";
+    fs::write(file("legacy"), [b"\r\n", &legacy[..]].concat()).unwrap();
+
+    for (setting, named) in [
+        ([b"rooms: {banned: [", &legacy[..], b"]}"].concat(), "roompin.yaml"),
+        ([b"# ", &legacy[..]].concat(), "roompin.yaml"),
+        (b"rooms: {banned_file: legacy}".into(), "legacy"),
+        (b"front: {deny_file: legacy}".into(), "legacy"),
+        (b"front: {error_page: legacy}".into(), "legacy"),
+        (b"admin: {token_file: legacy}".into(), "legacy"),
+        (b"shard_module: {key_file: legacy}".into(), "legacy"),
+        (b"jitsi: {domain: a.example, credentials_file: legacy}".into(), "legacy"),
+    ] {
+        fs::write(file("roompin.yaml"), [SHARD.as_bytes(), &setting].concat()).unwrap();
+        let error = Config::load(&file("roompin.yaml")).unwrap_err().to_string();
+
+        assert!(error.contains(named) && error.contains("line 2 is not UTF-8 text; save the file as UTF-8"), "{error}");
+    }
+}
+
+/// `openssl pkcs12` writes a `friendlyName` in Latin-1.
+#[test]
+fn stray_byte_outside_the_blocks_of_a_pem_file_is_ignored() {
+    let directory = fixture_dir();
+    let file = directory.path().join("tls.crt");
+    let expected = crate::certificate::read_chain(&file).unwrap();
+
+    fs::write(&file, [b"friendlyName: B\xfcro\n", &fs::read(&file).unwrap()[..]].concat()).unwrap();
+    assert_eq!(crate::certificate::read_chain(&file).unwrap(), expected);
 }
 
 #[test]

@@ -64,3 +64,24 @@ fn files_of_other_proxies_are_named() {
 
     assert!(run("backend b\n  server a 10.0.0.1:80\n  proxy_pass http://a;\n", &[]).is_ok());
 }
+
+#[test]
+fn configuration_in_a_legacy_encoding_is_refused_with_its_line() {
+    let text = b"backend b\n  http-request deny if { url_param(room) caf\xe9 }\n  server s 10.0.0.1:80\n";
+    let error = run(text, &[]).unwrap_err();
+
+    assert!(error.contains("haproxy.cfg: ") && error.contains("line 2 is not UTF-8 text; save"), "{error}");
+}
+
+#[test]
+fn list_in_a_legacy_encoding_is_reported_and_its_rule_is_not_lost_silently() {
+    let list = tempfile::NamedTempFile::new().unwrap();
+    fs::write(&list, b"/a\n/caf\xe9\n").unwrap();
+    let list = list.path().display();
+
+    let text = format!("listen l\n  bind :80\n  http-request deny if {{ path -f {list} }}\n  server s 10.0.0.1:80\n");
+    let (yaml, report) = run(text, &[]).unwrap();
+
+    assert!(report.contains(&format!("{list} cannot be read: line 2 is not UTF-8 text")), "{report}");
+    assert!(yaml.contains("unconverted_access_rules"), "{yaml}");
+}

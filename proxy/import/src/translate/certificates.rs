@@ -117,7 +117,11 @@ impl<'a> Certificates<'a> {
         }
 
         let file = join(self.base, name);
-        let text = match (self.context.read)(&file).or_else(|_| (self.context.read)(name)) {
+        let text = match (self.context.read)(&file) {
+            Err(FileError::Unreadable) => (self.context.read)(name),
+            result => result,
+        };
+        let text = match text {
             Ok(text) => text,
             Err(error) => return Source { problems: vec![format!("{file} {error}")], ..source },
         };

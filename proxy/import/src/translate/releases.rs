@@ -87,7 +87,11 @@ impl Releases {
             let verdict = match map {
                 Ok(map) => this.apply_lookup(&lookup, map, backends, draft),
                 Err(error) => {
-                    let remedy = if *error == FileError::Unreadable { "provide" } else { "shorten" };
+                    let remedy = match error {
+                        FileError::Unreadable => "provide",
+                        FileError::TooLarge { .. } => "shorten",
+                        FileError::InvalidText(_) => "convert",
+                    };
                     not_carried(format!(
                         "backend selection by map (tenants or releases): {file} {error}, so new rooms go to shards of \
                          any backend; {remedy} it, or set rooms.prefer manually"

@@ -158,7 +158,7 @@ fn read(path: &Path) -> io::Result<Vec<ShardOverride>> {
         // Opening a pipe would block until it has a writer.
         Ok(metadata) if !metadata.is_file() => Err(io::Error::other("not a regular file")),
         Ok(metadata) if metadata.len() > MAX_FILE_BYTES => Err(io::Error::other("the file is too large")),
-        Ok(_) => Ok(serde_json::from_slice::<Content>(&common::text::utf8(fs::read(path)?))?.overrides),
+        Ok(_) => Ok(serde_json::from_str::<Content>(&common::text::decode(&fs::read(path)?)?)?.overrides),
     }
 }
 

@@ -69,8 +69,8 @@ impl Tail {
 
     /// Returns the last complete line that is not blank, without surrounding white space.
     pub(super) fn last_line(&self) -> Option<String> {
-        let bytes = common::text::utf8(self.bytes.iter().copied().collect());
-        let text = String::from_utf8_lossy(&bytes);
+        let bytes = Vec::from(self.bytes.clone());
+        let text = common::text::decode_lossy(&bytes);
         let lines = text.lines().skip(usize::from(self.truncated));
         lines.map(str::trim).filter(|line| !line.is_empty()).last().map(str::to_owned)
     }

@@ -79,9 +79,9 @@ fn signer(profile: &Profile<'_>, name: &str, directory: &Path) -> Result<Signer,
     // Like Oracle's SDK, resolve a relative path against the working directory. If no such file exists, look next to
     // the configuration file, because the two files are often mounted together.
     let path = Some(input::path(key_file)).filter(|path| path.exists()).unwrap_or_else(|| directory.join(key_file));
-    let key = input::read(&path)
-        .map_err(|error| error.to_string())
-        .and_then(|text| key::parse(&text, entry("pass_phrase").ok().map(|(value, _)| value)));
+    let key = input::read_bytes(&path).map_err(|error| error.to_string()).and_then(|bytes| {
+        key::parse(&common::text::decode_lossy(&bytes), entry("pass_phrase").ok().map(|(value, _)| value))
+    });
     Ok(Signer { key_id, key: key.map_err(|error| format!("line {line}: key_file: {error}"))? })
 }
 

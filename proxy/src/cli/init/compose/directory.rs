@@ -10,7 +10,7 @@ use std::{
     path::{Path, PathBuf},
 };
 
-use common::atomic_file::replace;
+use common::{atomic_file::replace, text};
 use proxy_config::new_site::{self, Key};
 
 use super::CREDENTIALS_FILE;
@@ -91,11 +91,12 @@ impl Directory {
         }
         let module_key = self.key(Key::Module)?;
         self.key(Key::Mesh)?;
-        let shard_key = self.read("roompin/shard/shard.key")?.unwrap_or(module_key);
+        let shard_key = self.read_bytes("roompin/shard/shard.key")?.unwrap_or(module_key);
         self.put("roompin/shard/shard.key", &shard_key, 0o644)?;
 
         if let Some(file) = credentials {
-            let content = fs::read_to_string(file).map_err(|error| failure(Path::new(file), &error))?;
+            let content = fs::read(file).and_then(|bytes| Ok(text::decode(&bytes)?));
+            let content = content.map_err(|error| failure(Path::new(file), &error))?;
             self.put(&format!("roompin/proxy/{CREDENTIALS_FILE}"), &content, 0o640)?;
         }
 
@@ -117,34 +118,39 @@ impl Directory {
         appended.map_err(|error| failure(&env, &error))
     }
 
-    /// Creates the key if it does not exist, and returns it.
-    fn key(&self, key: Key) -> Result<String, InitError> {
+    /// Creates the key if it does not exist, and returns it. An existing key need not be text.
+    fn key(&self, key: Key) -> Result<Vec<u8>, InitError> {
         let name = format!("roompin/proxy/{}", key.file_name());
         let path = self.path.join(&name);
 
         // A copy from the other host can have lost its group.
-        if let Some(existing) = self.read(&name)? {
+        if let Some(existing) = self.read_bytes(&name)? {
             self.set_access(&path, 0o640).map_err(|error| failure(&path, &error))?;
             return Ok(existing);
         }
 
         let content = key.generate().map_err(|error| failure(&path, &error))?;
         self.put(&name, &content, 0o640)?;
-        Ok(content)
+        Ok(content.into())
     }
 
     fn read(&self, name: &str) -> Result<Option<String>, InitError> {
+        let text = self.read_bytes(name)?.map(|bytes| text::decode(&bytes)).transpose();
+        text.map_err(|error| failure(&self.path.join(name), &error.into()))
+    }
+
+    fn read_bytes(&self, name: &str) -> Result<Option<Vec<u8>>, InitError> {
         let path = self.path.join(name);
         match fs::read(&path) {
-            Ok(bytes) => Ok(Some(String::from_utf8_lossy(&bytes).into())),
+            Ok(bytes) => Ok(Some(bytes)),
             Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
             Err(error) => Err(failure(&path, &error)),
         }
     }
 
-    fn put(&self, name: &str, content: &str, mode: u32) -> Result<(), InitError> {
+    fn put(&self, name: &str, content: impl AsRef<[u8]>, mode: u32) -> Result<(), InitError> {
         let path = self.path.join(name);
-        let written = replace(&path, self.path.join("roompin/.new"), content.as_bytes());
+        let written = replace(&path, self.path.join("roompin/.new"), content.as_ref());
         written.and_then(|()| self.set_access(&path, mode)).map_err(|error| failure(&path, &error))
     }
 
@@ -162,7 +168,7 @@ pub(super) fn activation(env: &str, files: &[&str]) -> Option<String> {
         name.split_whitespace().last() == Some("COMPOSE_FILE") && !name.contains('#')
     };
 
-    let list = match env.trim_start_matches('\u{feff}').lines().rfind(is_list) {
+    let list = match env.lines().rfind(is_list) {
         Some(line) if line.contains(OVERRIDE) => return Some(String::new()),
         Some(_) if env.contains("COMPOSE_PATH_SEPARATOR") => "${COMPOSE_FILE}${COMPOSE_PATH_SEPARATOR:-:}".into(),
         Some(_) => "${COMPOSE_FILE}:".into(),

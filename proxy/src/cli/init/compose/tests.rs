@@ -137,3 +137,20 @@ fn override_follows_the_files_that_compose_has_read_so_far() {
         assert_eq!(lines.as_deref().map(|it| it.lines().last().unwrap_or_default()), expected, "{env}");
     }
 }
+
+/// `init` writes the configuration again, so a byte that it misread would be lost.
+#[test]
+fn existing_files_are_decoded_or_refused() {
+    let path = tempfile::tempdir().unwrap();
+    let configuration = path.path().join(directory::CONFIGURATION);
+    std::fs::create_dir_all(configuration.parent().unwrap()).unwrap();
+    std::fs::write(path.path().join(".env"), "\u{feff}COMPOSE_FILE=a.yml\n").unwrap();
+    let directory = Directory::open(path.path()).unwrap();
+
+    std::fs::write(&configuration, b"\xff\xfe#\0\xe9\0").unwrap();
+    assert_eq!(directory.configuration().unwrap().unwrap(), "#é");
+
+    std::fs::write(&configuration, b"\n# caf\xe9\n").unwrap();
+    let error = directory.configuration().unwrap_err().to_string();
+    assert!(error.ends_with("roompin.yaml: line 2 is not UTF-8 text; save the file as UTF-8"), "{error}");
+}

@@ -25,17 +25,25 @@ fn encodings_and_key_formats_give_the_same_key() {
     let pkcs8 = STANDARD.decode(PRIVATE_KEY.lines().filter(|line| !line.starts_with('-')).collect::<String>()).unwrap();
     // For this key size, PKCS#8 is a header of 26 bytes followed by PKCS#1.
     let pkcs1 = pem("RSA PRIVATE KEY", &STANDARD.encode(&pkcs8[26..]));
-    let encodings: [fn(&str) -> Vec<u8>; 4] = [
+    let encodings: [fn(&str) -> Vec<u8>; 3] = [
         |text| text.trim_end().into(),
         |text| format!("\u{feff}{}", text.replace('\n', "\r\n")).into(),
         |text| format!("\u{feff}{text}").encode_utf16().flat_map(u16::to_le_bytes).collect(),
-        |text| [b"# caf\xe9\n", text.as_bytes()].concat(),
     ];
     for encode in encodings {
         for key in [&pkcs1, &format!("{PRIVATE_KEY}OCI_API_KEY")] {
             assert_eq!(load_files(&encode(ORACLE_CONFIG), &encode(key), None).as_ref(), Ok(&expected));
         }
     }
+}
+
+#[test]
+fn stray_byte_is_refused_in_the_configuration_and_ignored_before_the_key() {
+    let with_stray_byte = |text: &str| [b"# caf\xe9\n", text.as_bytes()].concat();
+
+    let error = load_files(&with_stray_byte(ORACLE_CONFIG), PRIVATE_KEY.as_bytes(), None).unwrap_err();
+    assert!(error.ends_with("config: line 1 is not UTF-8 text; save the file as UTF-8"), "{error}");
+    assert_eq!(load_files(ORACLE_CONFIG.as_bytes(), &with_stray_byte(PRIVATE_KEY), None).unwrap().0, KEY_ID);
 }
 
 #[test]
