@@ -139,7 +139,9 @@ impl Field<'_> {
     /// Parses the value of an HTTP header.
     pub(crate) fn header_value(&self) -> Read<HeaderValue> {
         let text = self.text_up_to(MAX_HEADER_VALUE)?.trim();
-        HeaderValue::from_str(text).map_err(|_| "must not contain line breaks or control characters".into())
+        // `from_str` would accept only ASCII, but a value may have any bytes above it (RFC 9110 §5.5).
+        HeaderValue::from_bytes(text.as_bytes())
+            .map_err(|_| "must not contain line breaks or control characters".into())
     }
 
     /// Parses a host name, a wildcard such as `*.example.org` or an IP address. The result is in lower case, and has no

@@ -28,6 +28,9 @@ impl Report {
 
         let mut tokens = Tokens::new(line);
         let Some(verdict) = translate(&mut tokens) else { return };
+        if line.words.iter().any(|word| word.contains(char::REPLACEMENT_CHARACTER)) {
+            tokens.weaken("the line has bytes that are not UTF-8, which became U+FFFD: write the characters in UTF-8");
+        }
         if tokens.is_weakened || !line.unset.is_empty() && line.word(0) != "bind" {
             self.weakened.insert(line.id());
         }

@@ -4,7 +4,8 @@
 /// Looks up an environment variable.
 pub(crate) type Environment<'a> = &'a dyn Fn(&str) -> Option<String>;
 
-/// Splits a line into words. An unclosed quote, which HAProxy rejects, extends to the end of the line.
+/// Splits a line into words. An unclosed quote, which HAProxy rejects, extends to the end of the line. Escaped
+/// bytes that are not UTF-8 become U+FFFD, for which the report asks for a decision.
 pub(crate) fn split(line: &str, environment: Environment<'_>) -> Vec<String> {
     let mut words = Words { done: Vec::new(), word: None };
     let mut chars = line.chars().peekable();
@@ -38,7 +39,8 @@ type Chars<'a> = std::iter::Peekable<std::str::Chars<'a>>;
 
 struct Words {
     done: Vec<String>,
-    word: Option<String>,
+    /// The bytes of the current word, because each `\xNN` is one byte of a character.
+    word: Option<Vec<u8>>,
 }
 
 impl Words {
@@ -47,11 +49,15 @@ impl Words {
     }
 
     fn push(&mut self, c: char) {
-        self.word.get_or_insert_default().push(c);
+        self.push_bytes(c.encode_utf8(&mut [0; 4]).as_bytes());
+    }
+
+    fn push_bytes(&mut self, bytes: &[u8]) {
+        self.word.get_or_insert_default().extend_from_slice(bytes);
     }
 
     fn end(&mut self) {
-        self.done.extend(self.word.take());
+        self.done.extend(self.word.take().map(|bytes| String::from_utf8_lossy(&bytes).into_owned()));
     }
 
     fn escape(&mut self, chars: &mut Chars<'_>, quoted: bool) {
@@ -63,8 +69,8 @@ impl Words {
             'x' if !quoted => {
                 let digits: String = chars.by_ref().take(2).collect();
                 match u8::from_str_radix(&digits, 16) {
-                    Ok(byte) => self.push(byte.into()),
-                    Err(_) => self.word.get_or_insert_default().push_str(&digits),
+                    Ok(byte) => self.push_bytes(&[byte]),
+                    Err(_) => self.push_bytes(digits.as_bytes()),
                 }
             }
             // Only these characters are escaped. Before any other, the backslash is kept.
@@ -91,7 +97,7 @@ impl Words {
         }
 
         if let Some(value) = environment(&name).or(fallback) {
-            self.word.get_or_insert_default().push_str(&value);
+            self.push_bytes(value.as_bytes());
         }
     }
 }

@@ -85,3 +85,21 @@ fn list_in_a_legacy_encoding_is_reported_and_its_rule_is_not_lost_silently() {
     assert!(report.contains(&format!("{list} cannot be read: line 2 is not UTF-8 text")), "{report}");
     assert!(yaml.contains("unconverted_access_rules"), "{yaml}");
 }
+
+#[test]
+fn header_values_keep_characters_outside_ascii() {
+    let import = |value: &str| {
+        let rule = format!("http-response set-header X-Site {value}");
+        run(format!("listen l\n  bind :80\n  {rule}\n  server s 10.0.0.1:80\n"), &[]).unwrap()
+    };
+
+    for value in ["'Zürich €'", r"Z\xc3\xbcrich\ \xE2\x82\xAC"] {
+        let (yaml, report) = import(value);
+        let headers = checked(&yaml).config.front.response_headers;
+        assert_eq!(headers.first().map(|(_, value)| value.as_bytes()), Some("Zürich €".as_bytes()), "{report}");
+        assert!(!report.contains("X-Site"), "{report}");
+    }
+
+    let (_, report) = import(r"Z\xfcrich");
+    assert!(report.contains("haproxy.cfg:3:") && report.contains("bytes that are not UTF-8"), "{report}");
+}

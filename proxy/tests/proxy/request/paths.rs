@@ -124,7 +124,7 @@ impl Client {
     async fn exchange_http2(&self, method: &str, target: &str, body: Body<'_>) -> Result<Http2Response, h2::Error> {
         let mut head = request(method, target);
         for (name, value) in &self.headers {
-            head.headers_mut().append(*name, value.parse().unwrap());
+            head.headers_mut().append(*name, value.as_bytes().try_into().unwrap());
         }
         if let Body::WithLength(text) = body {
             head.headers_mut().insert("content-length", text.len().into());
@@ -201,6 +201,31 @@ async fn response_head_is_repaired_and_interim_responses_are_dropped() {
         let client = Client::start(path, &[("s1", shard.addr)], "").await;
         let names = ["date", "x-folded", "x-space", "keep-alive", "x-jitsi-shard"];
         assert_eq!(client.response_headers(ROOM, names).await, ["", "a b", "c", "", "s1"], "{path:?}");
+    }
+}
+
+#[tokio::test]
+async fn header_values_outside_ascii_are_forwarded_in_both_directions() {
+    let shard = RawShard::start(|mut wire, head| async move {
+        let received = fields(&head, "cookie").concat();
+        // The second value is in Latin-1.
+        let response = format!("HTTP/1.1 200 OK\r\nSet-Cookie: {received}\r\nConnection: close\r\nX-A: caf");
+        wire.send([response.as_bytes(), b"\xe9\r\nContent-Length: 0\r\n\r\n"].concat()).await;
+    })
+    .await;
+
+    for path in PATHS_WITH_WEBSOCKET {
+        let mut client = Client::start(path, &[("s1", shard.addr)], "log: {access: all}\n").await;
+        client.headers = ["cookie", "user-agent", "referer"].map(|name| (name, "à=Åsa東京".to_owned())).into();
+        assert_eq!(client.response_headers(ROOM, ["set-cookie"]).await, ["à=Åsa東京"], "{path:?}");
+
+        if path.is_http2() {
+            let response = client.exchange_http2("GET", ROOM, Body::None).await.unwrap();
+            assert_eq!(response.head.headers()["x-a"].as_bytes(), b"caf\xe9", "{path:?}");
+        } else {
+            // `Wire` shows the byte as U+FFFD.
+            assert_eq!(client.response_headers(ROOM, ["x-a"]).await, ["caf\u{fffd}"], "{path:?}");
+        }
     }
 }
 

@@ -37,7 +37,7 @@ pub(crate) struct Http2 {
 
 #[derive(Debug)]
 pub(crate) struct Http2Response {
-    head: Response<()>,
+    pub(crate) head: Response<()>,
     pub(crate) body: String,
 }
 
@@ -47,7 +47,7 @@ impl Http2Response {
     }
 
     pub(crate) fn header(&self, name: &str) -> Option<&str> {
-        self.head.headers().get(name).map(|value| value.to_str().unwrap())
+        self.head.headers().get(name).map(|value| str::from_utf8(value.as_bytes()).unwrap())
     }
 }
 

@@ -53,6 +53,26 @@ async fn headers_for_shards_replace_those_of_the_client_and_do_not_reach_routes(
 }
 
 #[tokio::test]
+async fn configured_header_values_may_have_characters_outside_ascii() {
+    let server = RawShard::mirror().await;
+    let settings = "front: {request_headers: {X-A: Zürich}, response_headers: {X-B: 東京}}
+routes:
+  - {path: /pad, to: SERVER, request_headers: {X-A: Київ}, response_headers: {X-B: 5 €}}
+  - {path: /gone, respond: 410, content_type: 'text/plain; name=\"é\"'}\n";
+
+    for path in PATHS_WITH_WEBSOCKET {
+        let client = start(path, &server, settings).await;
+        for (target, request, response) in [(ROOM, "Zürich", "東京"), ("/pad", "Київ", "5 €")] {
+            assert_eq!(fields(&client.get(target).await.1, "x-a"), [request], "{path:?} {target}");
+            assert_eq!(client.response_headers(target, ["x-b"]).await, [response], "{path:?} {target}");
+        }
+
+        let own = client.response_headers("/gone", ["x-b", "content-type"]).await;
+        assert_eq!(own, ["東京", "text/plain; name=\"é\""], "{path:?}");
+    }
+}
+
+#[tokio::test]
 async fn response_headers_apply_to_every_response_of_the_route() {
     let server = RawShard::responding_with("HTTP/1.1 200 OK\r\nX-A: server\r\nX-B: server\r\n\r\n").await;
     let closed = Port::reserve();
