@@ -38,7 +38,7 @@ use std::{
         Arc,
         atomic::{AtomicBool, Ordering},
     },
-    time::Instant,
+    time::{Duration, Instant},
 };
 
 use arc_swap::ArcSwap;
@@ -63,6 +63,9 @@ pub use self::{
 };
 use self::{dial::Targets, hello::Hello, link::Link, noise::ReplayCache, peers::PeerList, table::Table};
 use crate::shards::discovery::Hosts;
+
+/// Maximum time that [`MeshHandle::shutdown`] waits for links to close.
+const SHUTDOWN_TIMEOUT: Duration = Duration::from_millis(1500);
 
 /// Event reported by the mesh.
 #[derive(Clone, Debug, PartialEq, Eq)]
