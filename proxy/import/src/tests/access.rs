@@ -148,7 +148,7 @@ fn list_of_banned_rooms_that_is_too_long_closes_the_site() {
 
 #[test]
 fn quiet_report_says_that_the_site_is_closed_and_how_to_open_it() {
-    let (yaml, report) = run(&BASE.replace("#frontend", "http-request auth"), &[]).unwrap();
+    let (yaml, report) = run(BASE.replace("#frontend", "http-request auth"), &[]).unwrap();
 
     assert!(fails_check(&yaml));
     assert!(report.contains("auth_basic") && report.contains("MAY RESTRICT ACCESS"), "{report}");

@@ -40,7 +40,7 @@ fn common_kubernetes_configuration_needs_decisions_only_about_its_statistics() {
 
 #[test]
 fn config_map_with_a_quoted_file_is_refused_with_the_command_that_extracts_it() {
-    let error = run(&format!("{METADATA}  haproxy.cfg: \"backend b\\n  server a 10.0.0.1:80\\n\"\n"), &[]).unwrap_err();
+    let error = run(format!("{METADATA}  haproxy.cfg: \"backend b\\n  server a 10.0.0.1:80\\n\"\n"), &[]).unwrap_err();
 
     assert!(error.contains(r"-o jsonpath='{.data.haproxy\.cfg}'"), "{error}");
 }
