@@ -6,7 +6,6 @@
 use std::{collections::HashMap, path::PathBuf, sync::Arc, time::Duration};
 
 use common::error::error_chain;
-use controller_objects::jwt::{PublicKey, file_of};
 use futures_util::{
     FutureExt,
     future::{BoxFuture, Shared},
@@ -15,7 +14,10 @@ use jiff::{SignedDuration, Timestamp};
 use parking_lot::Mutex;
 use tokio::sync::Semaphore;
 
-use crate::metrics::RestMetrics;
+use crate::{
+    jwt::{PublicKey, file_of},
+    metrics::RestMetrics,
+};
 
 /// Maximum number of cached key IDs.
 const MAX_KNOWN_KEYS: usize = 64;
@@ -231,7 +233,7 @@ pub fn http(base: &str) -> anyhow::Result<Fetch> {
 
             let body = axum::body::to_bytes(axum::body::Body::new(response.into_body()), MAX_FILE_SIZE).await;
             let body = body.map_err(|_| "the response is too large or incomplete".to_owned())?;
-            Ok(String::from_utf8(body.to_vec()).ok())
+            Ok(Some(common::text::decode_lossy(&body).into_owned()))
         })
     }))
 }
@@ -256,8 +258,7 @@ impl KeyFile {
             return found.clone();
         }
 
-        let text =
-            std::fs::read(&self.path).map(|text| String::from_utf8_lossy(&common::text::utf8(text)).into_owned());
+        let text = std::fs::read(&self.path).map(|bytes| common::text::decode_lossy(&bytes).into_owned());
         let found = match text {
             Ok(text) if text.len() <= MAX_FILE_SIZE => PublicKey::all_of(&text)
                 .map(Arc::new)

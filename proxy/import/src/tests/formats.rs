@@ -40,7 +40,7 @@ fn common_kubernetes_configuration_needs_decisions_only_about_its_statistics() {
 
 #[test]
 fn config_map_with_a_quoted_file_is_refused_with_the_command_that_extracts_it() {
-    let error = run(&format!("{METADATA}  haproxy.cfg: \"backend b\\n  server a 10.0.0.1:80\\n\"\n"), &[]).unwrap_err();
+    let error = run(format!("{METADATA}  haproxy.cfg: \"backend b\\n  server a 10.0.0.1:80\\n\"\n"), &[]).unwrap_err();
 
     assert!(error.contains(r"-o jsonpath='{.data.haproxy\.cfg}'"), "{error}");
 }
@@ -63,4 +63,43 @@ fn files_of_other_proxies_are_named() {
     }
 
     assert!(run("backend b\n  server a 10.0.0.1:80\n  proxy_pass http://a;\n", &[]).is_ok());
+}
+
+#[test]
+fn configuration_in_a_legacy_encoding_is_refused_with_its_line() {
+    let text = b"backend b\n  http-request deny if { url_param(room) caf\xe9 }\n  server s 10.0.0.1:80\n";
+    let error = run(text, &[]).unwrap_err();
+
+    assert!(error.contains("haproxy.cfg: ") && error.contains("line 2 is not UTF-8 text; save"), "{error}");
+}
+
+#[test]
+fn list_in_a_legacy_encoding_is_reported_and_its_rule_is_not_lost_silently() {
+    let list = tempfile::NamedTempFile::new().unwrap();
+    fs::write(&list, b"/a\n/caf\xe9\n").unwrap();
+    let list = list.path().display();
+
+    let text = format!("listen l\n  bind :80\n  http-request deny if {{ path -f {list} }}\n  server s 10.0.0.1:80\n");
+    let (yaml, report) = run(text, &[]).unwrap();
+
+    assert!(report.contains(&format!("{list} cannot be read: line 2 is not UTF-8 text")), "{report}");
+    assert!(yaml.contains("unconverted_access_rules"), "{yaml}");
+}
+
+#[test]
+fn header_values_keep_characters_outside_ascii() {
+    let import = |value: &str| {
+        let rule = format!("http-response set-header X-Site {value}");
+        run(format!("listen l\n  bind :80\n  {rule}\n  server s 10.0.0.1:80\n"), &[]).unwrap()
+    };
+
+    for value in ["'Zürich €'", r"Z\xc3\xbcrich\ \xE2\x82\xAC"] {
+        let (yaml, report) = import(value);
+        let headers = checked(&yaml).config.front.response_headers;
+        assert_eq!(headers.first().map(|(_, value)| value.as_bytes()), Some("Zürich €".as_bytes()), "{report}");
+        assert!(!report.contains("X-Site"), "{report}");
+    }
+
+    let (_, report) = import(r"Z\xfcrich");
+    assert!(report.contains("haproxy.cfg:3:") && report.contains("bytes that are not UTF-8"), "{report}");
 }
