@@ -11,13 +11,13 @@ use common::metrics::{Counters, Histogram, IntCounter, IntCounterVec, IntGauge, 
 use parking_lot::Mutex;
 use proxy_routing::metrics::RequestOutcome;
 
+pub use self::refusal::FrontRefusal;
 pub(crate) use self::{
     budgets::Budget,
     relays::{RelayCounters, RelayDirection, RelayEnd},
     tls::Handshake,
 };
 use self::{budgets::BudgetMetrics, relays::RelayMetrics, tls::TlsMetrics};
-pub use self::refusal::FrontRefusal;
 
 /// Histogram buckets for routing decisions, from 250 ns (a quarter of the latency budget for routing a known room) to
 /// 100 ms (a slow claim round trip).

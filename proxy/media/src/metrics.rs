@@ -130,6 +130,14 @@ impl MediaMetrics {
         }
 
         let [bytes_to_bridge, bytes_to_clients] = metrics.bytes.map(|bytes| bytes.get());
-        BridgeView { name: name.as_str().into(), address: address.to_string(), asking, open, resting, bytes_to_bridge, bytes_to_clients }
+        BridgeView {
+            name: name.as_str().into(),
+            address: address.to_string(),
+            asking,
+            open,
+            resting,
+            bytes_to_bridge,
+            bytes_to_clients,
+        }
     }
 }

@@ -11,6 +11,7 @@ use std::{
 use arc_swap::ArcSwap;
 use common::metrics::{Counters, Histogram, IntCounter, IntGauge, Registry};
 use parking_lot::{Mutex, MutexGuard};
+use proxy_api::shards::LastCheck;
 use proxy_base::clock::Clock;
 use router_core::{
     registry::{ByKind, ProbeKind},
@@ -18,7 +19,6 @@ use router_core::{
     shard::{ShardId, ShardName, ShardState},
     shard_set::ShardSet,
 };
-use proxy_api::shards::LastCheck;
 
 use super::{
     joining::{JoinMetrics, JoinRecorder},

@@ -5,10 +5,7 @@ use std::collections::HashMap;
 use proxy_api::status::{CheckView, StepState, StepView};
 use proxy_base::clock::Clock;
 use proxy_meetings::shard_module::{Attendance, Status};
-use proxy_routing::{
-    joining::Step,
-    metrics::JoinRecorder,
-};
+use proxy_routing::{joining::Step, metrics::JoinRecorder};
 use router_core::{
     shard::{ShardName, ShardState},
     shard_set::Shard,

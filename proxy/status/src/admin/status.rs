@@ -12,9 +12,9 @@ use axum::{
     extract::{Query, State, rejection::QueryRejection},
 };
 use common::metrics::{Label, Success};
+use proxy_api::status::{ShardStatus, StatusView};
 use proxy_base::{clock::Clock, local_error};
 use proxy_http::metrics::FrontRefusal;
-use proxy_api::status::{ShardStatus, StatusView};
 use proxy_meetings::shard_module::Attendance;
 use proxy_routing::replicas::reports::Setup;
 use router_core::{
