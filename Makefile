@@ -243,7 +243,7 @@ bench: build-tools bench-tools ## Compare both builds with HAProxy and write tar
 	@ulimit -n "$$(ulimit -Hn)"; failed=0; \
 	$(LOADTEST) versus haproxy --proxy $(or $(PROXY),target/pgo/roompin-proxy) --plain $(TARGET)/release/roompin-proxy \
 	$(VERSUS) --json target/report/versus.json --markdown target/report/versus.md || failed=$$?; \
-	$(LOADTEST) report target/report/*.json --out target/report/index.html && exit $$failed
+	$(LOADTEST) report target/report/versus.json --out target/report/index.html && exit $$failed
 
 bench-all: bench ## Like bench, followed by the benchmarks of joining, abuse, media and many shards (30 minutes more)
 	$(CARGO) run --quiet --release --package router-core --example decision_time

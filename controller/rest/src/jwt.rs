@@ -72,7 +72,9 @@ impl PublicKey {
     /// # Errors
     /// Fails if the file has no keys, too many keys, or a block that is not an RSA public key.
     pub fn all_of(text: &str) -> Result<Vec<Self>, Error> {
-        let blocks = pem::parse_many(text).map_err(|_| Error::Key)?;
+        // The library takes the lines before a blank one for headers.
+        let lines: Vec<_> = text.lines().filter(|line| !line.trim().is_empty()).collect();
+        let blocks = pem::parse_many(lines.join("\n")).map_err(|_| Error::Key)?;
         let is_truncated = blocks.len() < text.matches("-----BEGIN ").count();
         if is_truncated || !(1..=MAX_KEYS).contains(&blocks.len()) {
             return Err(Error::Key);

@@ -4,7 +4,7 @@ use controller_api::ShardState;
 use controller_plan::{drain::ProxyShard, verdict::ProxyView};
 use proxy_api::{
     shards::{self, ShardList, ShardView},
-    status::Diagnosis,
+    status::{Diagnosis, FindingView},
 };
 use reqwest::{Method, StatusCode};
 
@@ -77,10 +77,16 @@ pub(super) async fn fetch_view(http: &HttpPodClient, ip: &str, token: &str) -> R
     // Early releases of the proxy have no findings.
     if status != StatusCode::NOT_FOUND {
         require_success(status)?;
-        let diagnosis: Diagnosis = serde_json::from_slice(&body).map_err(|_| INVALID_RESPONSE)?;
-        view.findings = diagnosis.findings.ok_or(INVALID_RESPONSE)?;
+        view.findings = complete_findings(&body).ok_or(INVALID_RESPONSE)?;
     }
     Ok(view)
+}
+
+/// Returns the findings of a status, unless one lacks its kind or severity and could be mistaken for harmless.
+fn complete_findings(status: &[u8]) -> Option<Vec<FindingView>> {
+    let findings = serde_json::from_slice::<Diagnosis>(status).ok()?.findings?;
+    let is_complete = |finding: &FindingView| !finding.kind.is_empty() && !finding.severity.as_str().is_empty();
+    findings.iter().all(is_complete).then_some(findings)
 }
 
 /// Returns whether the fields on which a verdict rests are present, with values that this release knows.
@@ -121,6 +127,16 @@ mod tests {
         for field in ["name", "discovery", "rooms", "tunnels", "tunnels_in_cluster"] {
             assert!(find(shard_with(field, None), "a").is_err(), "{field}");
         }
+    }
+
+    #[test]
+    fn finding_without_kind_or_severity_makes_the_status_invalid() {
+        let is_valid =
+            |finding: Value| complete_findings(json!({"findings": [finding]}).to_string().as_bytes()).is_some();
+
+        assert!(is_valid(json!({"kind": "no_meeting", "severity": "critical"})));
+        assert!(!is_valid(json!({"kind": "no_meeting"})));
+        assert!(!is_valid(json!({"severity": "critical"})));
     }
 
     #[test]

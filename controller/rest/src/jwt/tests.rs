@@ -116,6 +116,7 @@ fn spki_and_pkcs1_keys_are_parsed() {
         include_str!("../../../tests/data/jwt/other.pub.pem")
     );
     assert_eq!(PublicKey::all_of(&both).unwrap().len(), 2);
+    assert_eq!(PublicKey::all_of(&both.replace('\n', "\r\n\r\n")), PublicKey::all_of(&both), "blank lines");
     for bad in [
         "",
         "hello",

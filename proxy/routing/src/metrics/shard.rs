@@ -100,7 +100,7 @@ common::metrics! {
 pub struct RecentStatus {
     /// Time of the last state change, in Unix milliseconds.
     pub since_ms: u64,
-    /// The latest health check; `null` before the first.
+    /// The latest health check; `None` before the first.
     pub last_check: Option<LastCheck>,
     pub last_failure: Option<CheckFailure>,
     state: Option<ShardState>,

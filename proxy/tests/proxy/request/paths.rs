@@ -215,7 +215,7 @@ async fn header_values_outside_ascii_are_forwarded_in_both_directions() {
     .await;
 
     for path in PATHS_WITH_WEBSOCKET {
-        let mut client = Client::start(path, &[("s1", shard.addr)], "log: {access: all}\n").await;
+        let mut client = Client::start(path, &[("s1", shard.addr)], "").await;
         client.headers = ["cookie", "user-agent", "referer"].map(|name| (name, "à=Åsa東京".to_owned())).into();
         assert_eq!(client.response_headers(ROOM, ["set-cookie"]).await, ["à=Åsa東京"], "{path:?}");
 
