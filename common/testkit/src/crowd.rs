@@ -84,10 +84,11 @@ impl Crowd {
                     (number % self.replicas.len(), format!("flood-{number}"), self.observer.now());
                 let request = async {
                     let mut connection = Connection::open(self.replicas[replica]).await?;
-                    connection.get("flood", &format!("/_unlock?room={room}")).await
+                    // A `GET` would create no pin in the last tenth of the table, and so would never be refused.
+                    connection.post("flood", &format!("/_unlock?room={room}"), "").await
                 };
                 match request.await {
-                    Ok(shard) => self.observer.record_response(&room, &shard, replica, sent),
+                    Ok((shard, _)) => self.observer.record_response(&room, &shard, replica, sent),
                     Err(error) => self.observer.record_failure(&room, &error, replica, sent),
                 }
             }
