@@ -110,14 +110,14 @@ class Connections(ShardTest):
         self.write(MAIN, text)
         self.assertEqual((self.plan(connections), self.notes), ({}, ""))
 
-    def test_local_proxy_doubles_the_limits_also_after_an_earlier_setup(self) -> None:
+    def test_local_proxy_doubles_the_connections_also_after_an_earlier_setup(self) -> None:
         self.write(MAIN, self.plan(connections)[MAIN])
         text = self.plan(connections, local=LocalProxy())[MAIN]
-        self.assertRegex(text, "\tworker_connections 16384;  # .*was 768.*\n}\nworker_rlimit_nofile 32768;  # .*\nhttp")
+        self.assertRegex(text, "\tworker_connections 16384;  # .*was 768.*\n}\nworker_rlimit_nofile 16384;  # .*\nhttp")
 
     def test_own_limit_that_is_too_low_for_a_local_proxy_is_reported_but_gets_enough_files(self) -> None:
         original = self.read(MAIN)
-        for limit, note in [(4000, "limit of 4000 is kept.*16384;.*32768;"), (7999, "7999 is kept"), (8000, "^$")]:
+        for limit, note in [(4000, "limit of 4000 is kept.*16384;.*16384;"), (7999, "7999 is kept"), (8000, "^$")]:
             self.write(MAIN, original.replace("768", str(limit)))
             self.assertIn(f"worker_rlimit_nofile {2 * limit};", self.plan(connections, local=LocalProxy())[MAIN])
             self.assertRegex(self.notes, note)

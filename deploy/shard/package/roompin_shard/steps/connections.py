@@ -14,6 +14,9 @@ CONNECTIONS = 8192
 MIN_CONNECTIONS = 4000
 # A connection can also have a static or temporary file open.
 FILES_PER_CONNECTION = 2
+# It does not grow with a local proxy, whose connections open no files. A worker that asks for more than a container's
+# hard limit is left with 1,024.
+FILES = CONNECTIONS * FILES_PER_CONNECTION
 # With a proxy on this machine, each WebSocket passes through nginx twice.
 LOCAL_PROXY_FACTOR = 2
 
@@ -32,7 +35,7 @@ def plan(shard: Shard) -> None:
     except Problem as problem:
         shard.notes.append(
             f"{problem} nginx may refuse the participants of a failed shard, unless it has `worker_connections "
-            f"{CONNECTIONS * factor};` and `worker_rlimit_nofile {CONNECTIONS * factor * FILES_PER_CONNECTION};`."
+            f"{CONNECTIONS * factor};` and `worker_rlimit_nofile {FILES};`."
         )
 
 
@@ -42,16 +45,17 @@ def _raise_limits(root: Directive, events: Directive, factor: int) -> None:
         raise Problem(f"{events.where}: this block sets no limit, and the default is low.")
 
     if limits[0].value == str(DEBIAN_CONNECTIONS):
-        connections = CONNECTIONS * factor
+        connections, files = CONNECTIONS * factor, FILES
         limits[0].replace_number(connections)
     else:
         connections = _sufficient_value(limits[0], MIN_CONNECTIONS)
+        files = connections * FILES_PER_CONNECTION
 
     # Without this directive, a worker has systemd's limit of 1,024 files.
     if file_limits := root.all("worker_rlimit_nofile"):
         _sufficient_value(file_limits[0], MIN_CONNECTIONS * factor)
     else:
-        events.add_after(f"worker_rlimit_nofile {connections * FILES_PER_CONNECTION};")
+        events.add_after(f"worker_rlimit_nofile {files};")
 
     # This check comes last, because a limit that is too low only for a local proxy still needs its files.
     if connections < MIN_CONNECTIONS * factor:
