@@ -14,8 +14,8 @@ CONNECTIONS = 8192
 MIN_CONNECTIONS = 4000
 # A connection can also have a static or temporary file open.
 FILES_PER_CONNECTION = 2
-# It does not grow with a local proxy, whose connections open no files. A worker that asks for more than a container's
-# hard limit is left with 1,024.
+# The limit on open files that goes with CONNECTIONS. It is not doubled for a local proxy, because a worker that asks
+# for more than the system's hard limit keeps its default of 1,024.
 FILES = CONNECTIONS * FILES_PER_CONNECTION
 # With a proxy on this machine, each WebSocket passes through nginx twice.
 LOCAL_PROXY_FACTOR = 2
