@@ -235,13 +235,15 @@ manifest: ## Regenerate kustomize's roles from the chart, and deploy/install.yam
 rejoin-script: ## Regenerate deploy/shard/rejoin.js from its parts in deploy/shard/script
 	deploy/shard/script/bundle > deploy/shard/rejoin.js
 
+# The plain build is measured beside PROXY, unless it is that program.
+bench: SECOND_PROXY = $(filter-out $(abspath $(PROXY)),$(abspath $(TARGET)/release/roompin-proxy))
 bench: build-tools bench-tools ## Compare both builds with HAProxy and write target/report/index.html (25 minutes after the builds)
 	$(CARGO) build --release --package proxy --package loadtest
 	$(if $(PROXY),,.ci/pgo $(LOADTEST))
 	@mkdir -p target/report && rm -f target/report/*.json
 	@# Each of the thousands of idle tunnels needs file descriptors. If the benchmark fails, the report is written before make fails.
 	@ulimit -n "$$(ulimit -Hn)"; failed=0; \
-	$(LOADTEST) versus haproxy --proxy $(or $(PROXY),target/pgo/roompin-proxy) --plain $(TARGET)/release/roompin-proxy \
+	$(LOADTEST) versus haproxy --proxy $(or $(PROXY),target/pgo/roompin-proxy) $(addprefix --plain ,$(SECOND_PROXY)) \
 	$(VERSUS) --json target/report/versus.json --markdown target/report/versus.md || failed=$$?; \
 	$(LOADTEST) report target/report/versus.json --out target/report/index.html && exit $$failed
 
