@@ -18,7 +18,7 @@ use controller_kubernetes::{
     kube_client,
     lease::{Elector, KubeLease, Leadership, Timing, kube_api},
     metrics::Metrics,
-    reconcile::{self, Context, LeaderCache},
+    reconcile::{self, Context, LeaderState},
     rest,
     rest::Rest,
 };
@@ -174,14 +174,14 @@ async fn serve(
 
     let context = Arc::new(Context {
         events: Events::new(client.clone(), Some(options.identity.clone()), leadership.clone(), metrics.clone()),
-        media: Box::new(HttpPodClient::new().context("failed to create the HTTP client")?),
+        pod_client: Box::new(HttpPodClient::new().context("failed to create the HTTP client")?),
         client,
         leadership: leadership.clone(),
         metrics: metrics.clone(),
         defaults,
         clock: Box::new(Timestamp::now),
         failures: std::sync::Mutex::default(),
-        fleet: LeaderCache::default(),
+        state: LeaderState::default(),
     });
     let leading = lead(context.clone(), options.namespace.clone(), stop_leading.subscribe());
     let leading = supervisor.spawn("reconcile loops", leading);
@@ -256,7 +256,7 @@ pub async fn lead(context: Arc<Context>, namespace: Option<String>, ended: watch
 
         context.metrics.leads(true);
         // Discard the pod reports from this replica's earlier term as leader, because they are stale.
-        context.fleet.clear();
+        context.state.clear();
 
         let end = tokio::select! {
             end = control::run(&context, namespace.as_deref(), leadership, ended.clone()) => end,

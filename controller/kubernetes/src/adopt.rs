@@ -140,7 +140,7 @@ async fn manage_recorder(context: &Context, pod: Pod, adoption: &Adoption) {
 
     let now = (context.clock)();
     if let Some(ip) = PodView(&pod).assigned_addresses().first()
-        && let Ok(report) = context.media.recorder(&ip.to_string(), adoption.port).await
+        && let Ok(report) = context.pod_client.recorder(&ip.to_string(), adoption.port).await
     {
         one.answer = Some(Report { at: Some(now), ..report });
     }

@@ -10,7 +10,7 @@ use kube::{
     runtime::events::{Event, EventType, Recorder, Reporter},
 };
 
-use crate::{kube_client::pass, lease::Leadership, metrics::Metrics};
+use crate::{lease::Leadership, metrics::Metrics};
 
 /// Publisher of Kubernetes events.
 #[derive(Clone)]
@@ -31,8 +31,6 @@ impl Events {
     /// Logs the notes and publishes each as an event on the object `about`.
     pub async fn publish(&self, about: &ObjectReference, notes: &[Note]) {
         for note in notes {
-            pass::restart_if_cached().await;
-
             tracing::info!(
                 object = format!("{}/{}", about.kind.as_deref().unwrap_or(""), about.name.as_deref().unwrap_or("")),
                 reason = note.reason,

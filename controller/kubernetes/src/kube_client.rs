@@ -1,7 +1,7 @@
 //! The client for the Kubernetes API, with errors that name the server and the cause, and watches that recover.
 
 pub mod cache;
-pub mod pass;
+pub mod reader;
 pub mod watch;
 
 use std::time::Duration;

@@ -1,5 +1,4 @@
-//! Reads the current state of the cluster. A reconcile first reads from the watch cache. If it needs to change
-//! anything, it starts again and reads from the API server (see `kube_client::pass`).
+//! Reads the current state of the cluster, and interprets its objects.
 
 pub(crate) mod admission;
 pub(crate) mod images;
@@ -30,7 +29,7 @@ use k8s_openapi::{
         apps::v1::{DaemonSet, Deployment, StatefulSet},
         core::v1::{ConfigMap, Pod, Secret, Service},
     },
-    apimachinery::pkg::apis::meta::v1::ObjectMeta,
+    apimachinery::pkg::apis::meta::v1::{Condition, ObjectMeta},
 };
 use kube::{
     Api, Client, ResourceExt,
@@ -40,9 +39,10 @@ use kube::{
 pub(crate) use self::shard_pods::ShardPods;
 pub(crate) use self::{outside::outside_status, pod_view::PodView};
 use crate::{
-    apply::{Error, LiveObjects, read},
+    apply::{Error, LiveObjects, ownership::COMPONENT, read},
     clients::PodClient,
-    kube_client::pass,
+    kube_client::reader::Reader,
+    status::{kinds, true_since},
 };
 
 /// State of the Jitsi resource that owns a shard.
@@ -64,25 +64,37 @@ pub struct Owner {
     pub name: String,
     /// Whether the Jitsi resource runs its own proxies.
     pub proxies: bool,
+    /// The number of shards that the Jitsi wants, according to its status.
+    pub desired_shards: Option<u64>,
+    /// Whether some shards still have the login of an earlier spec.
+    pub has_outdated_login: bool,
 }
 
 /// Fetches the Jitsi resource that controls this shard.
 ///
 /// # Errors
 /// Fails if the request to the API server fails.
-pub async fn owner(client: &Client, shard: &JitsiShard) -> Result<OwnerState, Error> {
+pub async fn owner(reader: &Reader, shard: &JitsiShard) -> Result<OwnerState, Error> {
     let owner = shard.owner_references().iter().find(|owner| owner.kind == "Jitsi" && owner.controller == Some(true));
     let Some(owner) = owner else { return Ok(OwnerState::None) };
 
     let namespace = shard.namespace().unwrap_or_default();
     let resource = ApiResource::erase::<Jitsi>(&());
-    let api: Api<DynamicObject> = Api::namespaced_with(client.clone(), &namespace, &resource);
+    let api: Api<DynamicObject> = Api::namespaced_with(reader.client.clone(), &namespace, &resource);
 
-    Ok(match read("get the Jitsi", pass::get(&api, &owner.name)).await? {
+    Ok(match reader.get(&api, &owner.name).await? {
         Some(jitsi) if jitsi.uid().as_deref() == Some(&owner.uid) && jitsi.metadata.deletion_timestamp.is_none() => {
             let proxy = &jitsi.data["spec"]["proxy"];
             let proxies = proxy["enabled"].as_bool().unwrap_or(true) && proxy["replicas"].as_i64().unwrap_or(1) > 0;
-            OwnerState::Alive(Owner { name: owner.name.clone(), proxies })
+
+            let status = &jitsi.data["status"];
+            let conditions: Vec<Condition> = serde_json::from_value(status["conditions"].clone()).unwrap_or_default();
+            OwnerState::Alive(Owner {
+                name: owner.name.clone(),
+                proxies,
+                desired_shards: status["desiredShards"].as_u64(),
+                has_outdated_login: true_since(&conditions, kinds::OUTDATED_LOGIN).is_some(),
+            })
         }
         _ => OwnerState::Gone,
     })
@@ -92,10 +104,10 @@ pub async fn owner(client: &Client, shard: &JitsiShard) -> Result<OwnerState, Er
 ///
 /// # Errors
 /// Fails if a request to the API server fails.
-pub async fn existing(client: &Client, namespace: &str, dependencies: &[Dependency]) -> Result<Existing, Error> {
+pub async fn existing(reader: &Reader, namespace: &str, dependencies: &[Dependency]) -> Result<Existing, Error> {
     let mut existing = Existing::default();
     for dependency in dependencies {
-        if let Some((_, data)) = data(client, namespace, dependency.kind, &dependency.name).await? {
+        if let Some((_, data)) = data(reader, namespace, dependency.kind, &dependency.name).await? {
             existing.insert(dependency, &data);
         }
     }
@@ -104,7 +116,7 @@ pub async fn existing(client: &Client, namespace: &str, dependencies: &[Dependen
 
 /// Fetches the metadata and the data of a Secret or ConfigMap.
 pub(crate) async fn data(
-    client: &Client,
+    reader: &Reader,
     namespace: &str,
     kind: DependencyKind,
     name: &str,
@@ -119,14 +131,11 @@ pub(crate) async fn data(
 
     Ok(match kind {
         DependencyKind::Secret => {
-            let api: Api<Secret> = Api::namespaced(client.clone(), namespace);
-            read("get a Secret", pass::get(&api, name))
-                .await?
-                .map(|secret| (secret.metadata, secret.data.unwrap_or_default()))
+            let secret = reader.get(&reader.api::<Secret>(namespace), name).await?;
+            secret.map(|secret| (secret.metadata, secret.data.unwrap_or_default()))
         }
         DependencyKind::ConfigMap => {
-            let api: Api<ConfigMap> = Api::namespaced(client.clone(), namespace);
-            read("get a ConfigMap", pass::get(&api, name)).await?.map(|map| {
+            reader.get(&reader.api::<ConfigMap>(namespace), name).await?.map(|map| {
                 let text = map.data.into_iter().flatten().map(|(key, text)| (key, ByteString(text.into_bytes())));
                 (map.metadata, text.chain(map.binary_data.into_iter().flatten()).collect())
             })
@@ -245,22 +254,33 @@ pub(crate) async fn jicofo_stats(pod_client: &dyn PodClient, addresses: &[String
     join_all(addresses.iter().map(|ip| pod_client.focus(ip))).await
 }
 
+/// The proxies of a Jitsi resource, and what they report about one shard.
+#[derive(Default)]
+pub struct Proxies {
+    pub(crate) reports: Vec<ProxyReport>,
+    /// The addresses of the ready proxies, sorted by the names of their pods.
+    pub(crate) ready: Vec<String>,
+    /// The token of their admin API.
+    pub(crate) token: String,
+}
+
 /// Queries all proxies of a Jitsi resource for the state of a shard.
 ///
 /// # Errors
 /// Fails if the proxy pods cannot be listed.
 pub async fn proxies(
-    client: &Client,
+    reader: &Reader,
     pod_client: &dyn PodClient,
     namespace: &str,
     shard: &str,
     jitsi: &Owner,
-) -> Result<Vec<ProxyReport>, Error> {
-    let pods = proxy_pods(client, namespace, &jitsi.name).await?;
+) -> Result<Proxies, Error> {
+    let pods = pods(reader, namespace, &format!("{JITSI_LABEL}={},{COMPONENT}=proxy", jitsi.name)).await?;
     if pods.is_empty() {
-        return Ok(Vec::new());
+        return Ok(Proxies::default());
     }
-    let token = &admin_token(client, namespace, &jitsi.name).await?;
+    let secret = reader.get(&reader.api(namespace), &admin_secret_name(&jitsi.name)).await?;
+    let token = &admin_token(secret);
 
     let with_address = pods.iter().filter_map(|pod| Some((pod, PodView(pod).assigned_address()?.to_owned())));
     let proxies = join_all(with_address.map(|(pod, ip)| async move {
@@ -270,45 +290,29 @@ pub async fn proxies(
             answer: pod_client.shard(&ip, token, shard).await,
         }
     }));
-    Ok(proxies.await)
+
+    let ready = pods.iter().map(PodView).filter(|pod| pod.is_ready()).filter_map(PodView::assigned_address);
+    let ready = ready.map(str::to_owned).collect();
+    Ok(Proxies { reports: proxies.await, ready, token: token.clone() })
 }
 
-/// Queries the ready proxies of a Jitsi resource for their shards and findings. Returns `None` if `pod_client` does not
+/// Queries the ready ones of the proxies' `pods` for their shards and findings. Returns `None` if `pod_client` does not
 /// support that.
-pub(crate) async fn proxy_views(
-    client: &Client,
-    pod_client: &dyn PodClient,
-    namespace: &str,
-    jitsi: &str,
-) -> Result<Option<ProxyViews>, Error> {
-    let pods = proxy_pods(client, namespace, jitsi).await?;
+pub(crate) async fn proxy_views(pod_client: &dyn PodClient, pods: &[Pod], token: &str) -> Option<ProxyViews> {
     let ready = pods.iter().map(PodView).filter(|pod| pod.is_ready() && !pod.is_deleting());
-    let token = admin_token(client, namespace, jitsi).await?;
-
     let requests: Option<Vec<_>> =
-        ready.filter_map(PodView::assigned_address).map(|ip| pod_client.proxy_view(ip, &token)).collect();
-    let Some(requests) = requests else { return Ok(None) };
+        ready.filter_map(PodView::assigned_address).map(|ip| pod_client.proxy_view(ip, token)).collect();
 
-    Ok(Some(join_all(requests).await.into_iter().collect()))
+    Some(join_all(requests?).await.into_iter().collect())
 }
 
-/// Fetches the token of the proxies' admin API. It is empty while its Secret is missing.
-pub(crate) async fn admin_token(client: &Client, namespace: &str, jitsi: &str) -> Result<String, Error> {
-    let secret = data(client, namespace, DependencyKind::Secret, &admin_secret_name(jitsi)).await?;
-    let token = secret.and_then(|(_, mut data)| data.remove(ADMIN_TOKEN_KEY)).unwrap_or_default();
-    Ok(String::from_utf8_lossy(&token.0).trim().to_owned())
+/// Returns the token of the proxies' admin API. It is empty while its Secret is missing.
+pub(crate) fn admin_token(secret: Option<Secret>) -> String {
+    let token = secret.and_then(|secret| secret.data?.remove(ADMIN_TOKEN_KEY)).unwrap_or_default();
+    String::from_utf8_lossy(&token.0).trim().to_owned()
 }
 
-/// Lists the proxy pods of a Jitsi resource, sorted by name.
-pub(crate) async fn proxy_pods(client: &Client, namespace: &str, jitsi: &str) -> Result<Vec<Pod>, Error> {
-    pods(client, namespace, &format!("{JITSI_LABEL}={jitsi},app.kubernetes.io/component=proxy")).await
-}
-
-/// Lists the pods that match a label selector.
-///
-/// # Errors
-/// Fails if the request to the API server fails.
-pub async fn pods(client: &Client, namespace: &str, selector: &str) -> Result<Vec<Pod>, Error> {
-    let api: Api<Pod> = Api::namespaced(client.clone(), namespace);
-    read("list pods", pass::list(&api, selector)).await
+/// Lists the pods that match a label selector, sorted by name.
+pub(crate) async fn pods(reader: &Reader, namespace: &str, selector: &str) -> Result<Vec<Pod>, Error> {
+    reader.list(&reader.api(namespace), selector).await
 }

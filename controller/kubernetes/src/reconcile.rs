@@ -1,6 +1,5 @@
-//! The reconcilers. Each handles one resource at a time: read, validate, plan, apply, and update the status.
+//! The reconcilers. Each handles one resource at a time: it observes, decides without I/O, and applies the decision.
 
-mod cache;
 mod context;
 mod disruption;
 mod error;
@@ -8,27 +7,30 @@ mod groups;
 mod in_force;
 mod jicofo_poller;
 mod jitsi;
-mod malformed;
+mod leader_state;
 mod nodes;
 mod recordings;
 mod refusal;
 mod refused_shards;
 mod requeue;
 mod retained;
+mod runner;
 mod shard;
 mod status;
+mod step;
 mod stored_state;
 mod triggers;
 
 use controller_api::{Jitsi, JitsiShard};
 
 pub use self::{
-    cache::LeaderCache,
     context::Context,
     error::Error,
-    groups::reconcile as reconcile_fleet,
+    groups::reconcile as reconcile_groups,
     jitsi::reconcile as reconcile_jitsi,
+    leader_state::LeaderState,
     requeue::retry_after,
+    runner::Runner,
     shard::{reconcile as reconcile_shard, release_shards_if_terminating},
     triggers::changed_shards,
 };

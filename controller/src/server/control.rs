@@ -8,12 +8,11 @@ use controller_kubernetes::{
     apply::scoped,
     kube_client::{
         cache::WatchCache,
-        pass,
         watch::{RetryDelay, is_expired},
     },
     lease::Leadership,
     metrics::ShardSample,
-    reconcile::{self, Context, Error, Kind},
+    reconcile::{self, Context, Error, Kind, Runner},
 };
 use controller_plan::Note;
 use futures_util::{FutureExt, StreamExt, future::FusedFuture};
@@ -30,7 +29,7 @@ use kube::{
 };
 use serde::de::DeserializeOwned;
 use tokio::{
-    sync::{Semaphore, watch},
+    sync::watch,
     task::JoinSet,
     time::timeout,
 };
@@ -46,9 +45,6 @@ const DEBOUNCE_DELAY: Duration = Duration::from_millis(200);
 /// Maximum number of concurrent reconciles of each controller. It bounds memory, but lets 100 shards
 /// be polled every 10 s even if each has a pod that takes 3 s to time out.
 const MAX_CONCURRENT_RECONCILES: u16 = 32;
-/// Maximum number of a controller's concurrent reconciles that read from the API server instead of the cache. The API
-/// server may scan all pods of the namespace for each list request, so many concurrent requests would all time out.
-const MAX_FRESH_PASSES: usize = 4;
 /// Timeout for a new leader's initial list of its resources. The leader reconciles nothing until that list has arrived,
 /// so after the timeout another replica should take over.
 const FIRST_LIST_TIMEOUT: Duration = Duration::from_secs(120);
@@ -79,7 +75,7 @@ pub(super) async fn run(
     let (jitsis, jitsi_trigger) = setup.controller::<Jitsi>();
     let (shards, shard_trigger) = setup.controller::<JitsiShard>();
     // A second controller for the same shards manages their groups of pods, such as bridges, which scale with load.
-    let (fleets, fleet_trigger) = setup.controller::<JitsiShard>();
+    let (groups, group_trigger) = setup.controller::<JitsiShard>();
 
     let watches = Watches {
         context,
@@ -87,7 +83,7 @@ pub(super) async fn run(
         cache: &setup.cache,
         jitsis: jitsi_trigger,
         shards: shard_trigger,
-        fleets: fleet_trigger,
+        groups: group_trigger,
     };
 
     let polls = reconcile::changed_shards(context.clone()).for_each(|uids| {
@@ -98,9 +94,9 @@ pub(super) async fn run(
     let mut controllers = pin!(
         async {
             tokio::join!(
-                setup.run::<Jitsi, _, _>(jitsis, reconcile::reconcile_jitsi),
-                setup.run::<JitsiShard, _, _>(shards, shard),
-                setup.run::<Fleet, _, _>(fleets, reconcile::reconcile_fleet),
+                setup.run::<Jitsi, _, _>(jitsis, |jitsi, runner| async move { reconcile::reconcile_jitsi(&runner, jitsi.meta()).await }),
+                setup.run::<JitsiShard, _, _>(shards, |object, runner| shard(object, runner, context.clone())),
+                setup.run::<Groups, _, _>(groups, |shard, runner| async move { reconcile::reconcile_groups(&runner, shard.meta()).await }),
             )
         }
         .fuse()
@@ -126,8 +122,8 @@ pub(super) async fn run(
 }
 
 /// Reconciles a shard and updates its metrics.
-async fn shard(object: Arc<DeserializeGuard<JitsiShard>>, context: Arc<Context>) -> Result<Action, Error> {
-    let result = reconcile::reconcile_shard(object.clone(), context.clone()).await;
+async fn shard(object: Arc<DeserializeGuard<JitsiShard>>, runner: Arc<Runner>, context: Arc<Context>) -> Result<Action, Error> {
+    let result = reconcile::reconcile_shard(&runner, object.meta()).await;
 
     let namespace = object.meta().namespace.as_deref().unwrap_or_default();
     let name = object.meta().name.as_deref().unwrap_or_default();
@@ -187,7 +183,7 @@ impl Setup<'_> {
     }
 
     /// Runs one controller. `T::NAME` is the controller's name in metrics and logs.
-    async fn run<T, K, F>(&self, controller: Controller<K>, reconciler: fn(Arc<K>, Arc<Context>) -> F)
+    async fn run<T, K, F>(&self, controller: Controller<K>, reconciler: impl Fn(Arc<K>, Arc<Runner>) -> F)
     where
         T: Kind + 'static,
         K: Resource<DynamicType = ()> + Clone + DeserializeOwned + Debug + Send + Sync + 'static,
@@ -204,7 +200,7 @@ impl Setup<'_> {
             }
         };
 
-        let fresh_passes = Arc::new(Semaphore::new(MAX_FRESH_PASSES));
+        let runner = Arc::new(Runner::new(self.context.clone(), self.cache.clone()));
         let results = controller.run(
             |object, context| {
                 let about = object.object_ref(&());
@@ -213,10 +209,7 @@ impl Setup<'_> {
                 let span =
                     tracing::error_span!(parent: None, "reconcile", controller = T::NAME, object.ref = %reference);
 
-                let work = pass::run(self.cache.clone(), fresh_passes.clone(), move || {
-                    reconciler(object.clone(), context.clone())
-                });
-                timed::<T, _>(self.context.clone(), about, work).instrument(span)
+                timed::<T, _>(context, about, Box::pin(reconciler(object, runner.clone()))).instrument(span)
             },
             |object, error, context| context.retry(&failure_key::<T>(&object.meta().uid), error),
             self.context.clone(),
@@ -246,9 +239,9 @@ impl Setup<'_> {
 }
 
 /// Marker that names the group reconciler in metrics.
-struct Fleet;
+struct Groups;
 
-impl Kind for Fleet {
+impl Kind for Groups {
     const NAME: &'static str = "Fleet";
 }
 

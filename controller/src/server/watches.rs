@@ -67,7 +67,7 @@ pub(super) struct Watches<'a> {
     pub(super) cache: &'a WatchCache,
     pub(super) jitsis: Trigger<Jitsi>,
     pub(super) shards: Trigger<JitsiShard>,
-    pub(super) fleets: Trigger<JitsiShard>,
+    pub(super) groups: Trigger<JitsiShard>,
 }
 
 impl Watches<'_> {
@@ -147,9 +147,9 @@ impl Watches<'_> {
             "jitsishards" => {
                 self.jitsis.named(jitsi, meta);
                 self.shards.named(meta.name.as_ref(), meta);
-                self.fleets.named(meta.name.as_ref(), meta);
+                self.groups.named(meta.name.as_ref(), meta);
             }
-            "pods" => self.fleets.named(shard, meta),
+            "pods" => self.groups.named(shard, meta),
             _ => {
                 self.jitsis.named(jitsi, meta);
                 self.shards.named(shard, meta);

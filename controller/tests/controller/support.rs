@@ -17,9 +17,10 @@ use controller_api::{Jitsi, JitsiShard, JitsiStatus, Phase};
 use controller_kubernetes::{
     apply::LiveObjects,
     events::Events,
+    kube_client::reader::{Freshness, Reader},
     lease::{Elector, KubeLease, Leadership, Timing},
     metrics::{LoadSample, Metrics},
-    reconcile::{Context, LeaderCache},
+    reconcile::{Context, LeaderState},
     rest::{self, Rest},
 };
 use controller_objects::{build::Kinds, validate::Defaults};
@@ -174,6 +175,10 @@ impl TestController {
         self.cluster.client()
     }
 
+    pub(crate) fn reader(&self) -> Reader {
+        Reader::new(self.client(), Arc::default(), Freshness::AllFresh)
+    }
+
     pub(crate) fn namespace(&self) -> &str {
         self.cluster.namespace()
     }
@@ -212,12 +217,12 @@ impl TestController {
             events: Events::new(client.clone(), Some(user.to_owned()), leadership.clone(), metrics.clone()),
             client,
             leadership,
-            media: Box::new(self.pod_client()),
+            pod_client: Box::new(self.pod_client()),
             metrics,
             defaults: self.defaults.clone(),
             clock: Box::new(self.cluster.clock()),
             failures: Mutex::default(),
-            fleet: LeaderCache::default(),
+            state: LeaderState::default(),
         })
     }
 
@@ -345,7 +350,7 @@ impl TestController {
     pub(crate) async fn versions(&self) -> BTreeMap<String, String> {
         let mut all = BTreeMap::new();
         let kinds = controller_objects::kinds::owned_kinds(Kinds::default());
-        let live = LiveObjects::list(&self.client(), self.namespace(), &kinds, "app.kubernetes.io/part-of=jitsi")
+        let live = LiveObjects::list(&self.reader(), self.namespace(), &kinds, "app.kubernetes.io/part-of=jitsi")
             .await
             .unwrap();
         for kind in kinds.iter().map(|kind| kind.kind.as_str()) {

@@ -4,18 +4,19 @@
 //! the API server's response, and records the changes in an annotation, so that a later leader does not revert them.
 //! Applying the original pod template again would restart the pods whenever a webhook is unavailable or has changed.
 
+use controller_api::MANAGER;
 use controller_objects::{
     build::checksum,
+    contains::contains,
     model::{Component, Problem},
 };
 use kube::{
-    Api, Resource, ResourceExt,
+    Api, ResourceExt,
     api::{DynamicObject, Patch},
 };
-use serde::{Serialize, de::DeserializeOwned};
 use serde_json::{Value, json};
 
-use super::{CHECKSUM, Error, LiveObjects, MANAGER, contains, ownership::COMPONENT, patching, read, write};
+use super::{CHECKSUM, Error, LiveObjects, ownership::COMPONENT, patching, read, write};
 use crate::lease::Leadership;
 
 /// Annotation with a fingerprint of each part of the object that admission has changed. The two parts are the pod
@@ -90,16 +91,18 @@ pub(super) fn request_body(live: &Value, desired: &Value) -> Value {
 }
 
 /// Records the changes that admission has made to `desired`, if there are any.
-pub(crate) async fn accept<K>(api: &Api<K>, leadership: &Leadership, response: &K, desired: &Value) -> Result<(), Error>
-where
-    K: Resource + Clone + Serialize + DeserializeOwned + std::fmt::Debug,
-{
+pub(super) async fn accept(
+    api: &Api<DynamicObject>,
+    leadership: &Leadership,
+    response: &DynamicObject,
+    desired: &Value,
+) -> Result<(), Error> {
     let live = json!(response);
     if is_in_effect(&live, desired) {
         return Ok(());
     }
 
-    let name = response.meta().name.as_deref().unwrap_or_default();
+    let name = response.metadata.name.as_deref().unwrap_or_default();
     let fingerprints: Vec<_> = changed_parts(&live, desired).into_iter().flatten().collect();
     let patch = Patch::Merge(json!({"metadata": {"annotations": {ADMITTED: fingerprints.join(" ")}}}));
 

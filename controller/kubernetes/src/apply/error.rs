@@ -132,3 +132,29 @@ impl Error {
         }
     }
 }
+
+/// Stores the first rejection by the API server, so that one rejected write does not block the others.
+#[derive(Debug, Default)]
+pub(crate) struct Refusals(Option<Error>);
+
+impl Refusals {
+    /// Returns `Some` if the request succeeded. If the API server rejected it, stores the error and returns `None`.
+    ///
+    /// # Errors
+    /// Returns all other errors, such as a timeout, lost leadership or a conflict. These abort the reconcile.
+    pub(crate) fn keep<T>(&mut self, result: Result<T, Error>) -> Result<Option<T>, Error> {
+        match result {
+            Ok(done) => Ok(Some(done)),
+            Err(error) if error.refusal().is_some() && !error.is_namespace_ending() => {
+                self.0.get_or_insert(error);
+                Ok(None)
+            }
+            Err(error) => Err(error),
+        }
+    }
+
+    /// Returns the first rejection, if there was one.
+    pub(crate) fn end(self) -> Result<(), Error> {
+        self.0.map_or(Ok(()), Err)
+    }
+}

@@ -2,16 +2,17 @@
 
 use std::collections::BTreeMap;
 
+use controller_api::MANAGER;
 use controller_objects::{model::Owner, resources::object::Object};
 use futures_util::{StreamExt, TryStreamExt, stream};
 use kube::{
-    Api, Client, ResourceExt,
+    Api, ResourceExt,
     api::{ApiResource, DynamicObject},
     core::{GroupVersionKind, TypeMeta},
 };
 
-use super::{Error, MANAGER, ownership, read};
-use crate::kube_client::pass;
+use super::{Change, Error, Target, ownership};
+use crate::kube_client::reader::Reader;
 
 /// Maximum number of concurrent list requests in one reconcile.
 const MAX_CONCURRENT_LISTS: usize = 6;
@@ -19,7 +20,7 @@ const MAX_CONCURRENT_LISTS: usize = 6;
 /// The existing Kubernetes objects of one `Jitsi` or `JitsiShard`, indexed by kind and name.
 #[derive(Clone, Debug, Default)]
 pub struct LiveObjects {
-    pub(super) objects: BTreeMap<(String, String), DynamicObject>,
+    objects: BTreeMap<(String, String), DynamicObject>,
     /// Whether the workloads may carry calls. If so, reverting another program's change must not restart them.
     pub(crate) has_calls: bool,
     /// The message with which the API server refuses the pods of a StatefulSet, by the StatefulSet's name.
@@ -32,21 +33,21 @@ impl LiveObjects {
     /// # Errors
     /// Fails if any list fails, because an incomplete result would make existing objects look absent.
     pub async fn list(
-        client: &Client,
+        reader: &Reader,
         namespace: &str,
         kinds: &[GroupVersionKind],
         selector: &str,
     ) -> Result<Self, Error> {
         let lists = stream::iter(kinds.iter().cloned().map(|kind| async move {
             let resource = ApiResource::from_gvk(&kind);
-            let api: Api<DynamicObject> = Api::namespaced_with(client.clone(), namespace, &resource);
-            let mut list = read(&format!("list {}", resource.plural), pass::list(&api, selector)).await?;
+            let api: Api<DynamicObject> = Api::namespaced_with(reader.client.clone(), namespace, &resource);
+            let mut list = reader.list(&api, selector).await?;
 
             // The API server omits `apiVersion` and `kind` from list items.
             let types = TypeMeta { api_version: resource.api_version.clone(), kind: resource.kind.clone() };
             for object in &mut list {
                 object.types = Some(types.clone());
-                pass::remember(&api, object);
+                reader.remember(&api, object);
             }
             Ok::<_, Error>((kind.kind, list))
         }));
@@ -74,7 +75,7 @@ impl LiveObjects {
     /// Fails if a request fails.
     pub(crate) async fn look_for(
         &mut self,
-        client: &Client,
+        reader: &Reader,
         namespace: &str,
         objects: &[(GroupVersionKind, String)],
     ) -> Result<(), Error> {
@@ -83,8 +84,11 @@ impl LiveObjects {
                 continue;
             }
 
-            let api: Api<DynamicObject> = Api::namespaced_with(client.clone(), namespace, &ApiResource::from_gvk(kind));
-            if let Some(found) = read(&format!("get {} {name}", kind.kind), pass::get(&api, name)).await? {
+            let api: Api<DynamicObject> = Api::namespaced_with(reader.client.clone(), namespace, &ApiResource::from_gvk(kind));
+            // An object is created only after a fresh observation, which looks for it.
+            if !reader.is_absent_from_cache(&api, name)
+                && let Some(found) = reader.get(&api, name).await?
+            {
                 self.objects.insert((kind.kind.clone(), name.clone()), found);
             }
         }
@@ -105,7 +109,7 @@ impl LiveObjects {
 
     /// Returns whether the object exists in its desired state.
     pub(crate) fn is_applied(&self, object: &Object) -> bool {
-        super::Change::of(object, self).is_none()
+        Change::of(object, self).is_none()
     }
 
     /// Returns the object with this kind and name.
@@ -124,4 +128,10 @@ impl LiveObjects {
     pub fn of_kind<'a>(&'a self, kind: &'a str) -> impl Iterator<Item = &'a DynamicObject> {
         self.objects.iter().filter(move |((other, _), _)| other == kind).map(|(_, object)| object)
     }
+}
+
+/// Returns the target for a write to an existing object.
+pub(super) fn target_of(object: &DynamicObject) -> Option<Target> {
+    let kind = GroupVersionKind::try_from(object.types.as_ref()?).ok()?;
+    Some(Target::new(ApiResource::from_gvk(&kind), &object.metadata))
 }

@@ -3,25 +3,21 @@
 //! A matching name does not make an object ours. An object is ours if one of its owner references names our resource,
 //! or if it has our labels and no controlling owner, as after a restore from a backup.
 
-use controller_api::{GROUP, GroupKind, JITSI_LABEL, SHARD_LABEL};
+use controller_api::{GROUP, GroupKind, JITSI_LABEL, MANAGER, SHARD_LABEL};
 use controller_objects::{model::Owner, resources::object::Object};
 use k8s_openapi::{
     api::core::v1::Pod,
     apimachinery::pkg::apis::meta::v1::{ObjectMeta, OwnerReference},
 };
-use kube::{
-    Api, Client, ResourceExt,
-    api::{ApiResource, DynamicObject, ListParams, Patch},
-};
-use serde_json::{Value, json};
+use kube::ResourceExt;
+use serde_json::json;
 
-use super::{Error, LiveObjects, MANAGER, patching, read, resource_of, write};
-use crate::{kube_client::pass, lease::Leadership};
+use super::{LiveObjects, Target, Write, live::target_of};
 
 /// Annotation on an object that the controller generated, and that a spec now refers to by name. Such an object has no
 /// owner and is never deleted.
 const RELEASED: &str = "apps.jit.si/keep";
-pub(super) const COMPONENT: &str = "app.kubernetes.io/component";
+pub(crate) const COMPONENT: &str = "app.kubernetes.io/component";
 
 fn label<'a>(meta: &'a ObjectMeta, key: &str) -> Option<&'a str> {
     meta.labels.as_ref()?.get(key).map(String::as_str)
@@ -94,125 +90,50 @@ pub(crate) fn is_pod_name(name: &str, shard: &str, kind: GroupKind) -> bool {
     name.strip_prefix(&format!("{shard}-{}-", kind.as_str())).is_some_and(|ordinal| ordinal.parse::<u32>().is_ok())
 }
 
-/// Checks that the desired objects that are missing from `live` can be created. Fails if an object that belongs to
-/// another owner or application already has one of their names.
-pub(super) async fn check_names(client: &Client, live: &LiveObjects, desired: &[&Object]) -> Result<(), Error> {
-    for object in desired.iter().filter(|object| live.get(&object.kind(), object.name()).is_none()) {
-        let Some(OwnerReference { kind, name, uid, .. }) = owners(object.meta()).next().cloned() else { continue };
-        let owner = Owner { kind, name, uid };
-        let resource = ApiResource::from_gvk(&object.gvk());
-        let api: Api<DynamicObject> =
-            Api::namespaced_with(client.clone(), object.meta().namespace.as_deref().unwrap_or_default(), &resource);
-
-        pass::restart_if_cached().await;
-        // Look the object up with a list request, because the controller's Role allows `list` for every kind, but not
-        // `get`.
-        let params = ListParams::default().fields(&format!("metadata.name={}", object.name()));
-        let found = read(&format!("list {}", resource.plural), api.list(&params)).await?;
-
-        let is_name_taken =
-            found.iter().any(|found| found.metadata.name == object.meta().name && !belongs_to(&found.metadata, &owner));
-        if is_name_taken {
-            return Err(Error::Foreign(format!("create {} {}", resource.kind, object.name())));
-        }
-    }
-    Ok(())
-}
-
 /// Adopts the orphans among an owner's `live` objects. An object must also have a name that the controller would give
 /// it, because a user's copy of an object has the same labels.
-pub(crate) async fn adopt_all(
-    client: &Client,
-    leadership: &Leadership,
-    owner: &Owner,
-    live: &LiveObjects,
-    desired: &[&Object],
-) -> Result<(), Error> {
-    for ((kind, name), object) in &live.objects {
-        let meta = &object.metadata;
-        if !is_orphan(meta) || is_released(meta) {
-            continue;
-        }
+pub(crate) fn adopt_all(owner: &Owner, live: &LiveObjects, desired: &[&Object]) -> Vec<Write> {
+    let mut writes = Vec::new();
+    for object in live.all().filter(|object| is_orphan(&object.metadata) && !is_released(&object.metadata)) {
+        let Some(target) = target_of(object) else { continue };
+        let (kind, name) = (target.resource.kind.as_str(), target.name.as_str());
 
-        let Some(resource) = resource_of(object) else { continue };
-
-        let component = label(meta, COMPONENT).unwrap_or_default();
-        let has_generated_name = desired.iter().any(|one| one.kind() == *kind && one.name() == name)
-            || *name == format!("{}-{component}", owner.name);
+        let component = label(&object.metadata, COMPONENT).unwrap_or_default();
+        let has_generated_name = desired.iter().any(|one| one.kind() == kind && one.name() == name)
+            || name == format!("{}-{component}", owner.name);
         if has_generated_name {
             let is_never_pruned =
                 component == "audit" || component.ends_with("-state") || (kind == "Service" && component == "jvb");
             let reference = if is_never_pruned { owner.weak_reference() } else { owner.reference() };
-            adopt(client, leadership, &resource, meta, &reference).await?;
+            writes.push(adopt(target, &object.metadata, &reference));
         }
     }
-    Ok(())
+    writes
 }
 
-/// Adopts the orphans among a shard's bridges, recorders and Jigasi pods. Returns whether there were any.
-pub(crate) async fn adopt_pods(
-    client: &Client,
-    leadership: &Leadership,
-    shard: &Owner,
-    pods: &[Pod],
-) -> Result<bool, Error> {
-    let mut adopted = false;
-    for pod in pods.iter().filter(|pod| is_orphan(&pod.metadata)) {
-        if GroupKind::ALL.into_iter().any(|kind| is_pod_name(&pod.name_any(), &shard.name, kind)) {
-            adopt(client, leadership, &ApiResource::erase::<Pod>(&()), &pod.metadata, &shard.reference()).await?;
-            adopted = true;
-        }
-    }
-
-    Ok(adopted)
+/// Adopts the orphans among a shard's bridges, recorders and Jigasi pods.
+pub(crate) fn adopt_pods(shard: &Owner, pods: &[Pod]) -> Vec<Write> {
+    pods.iter()
+        .filter(|pod| is_orphan(&pod.metadata))
+        .filter(|pod| GroupKind::ALL.into_iter().any(|kind| is_pod_name(&pod.name_any(), &shard.name, kind)))
+        .map(|pod| adopt(Target::of(pod), &pod.metadata, &shard.reference()))
+        .collect()
 }
 
 /// Adds an owner to an object, unless the object has changed since it was read.
-pub(crate) async fn adopt(
-    client: &Client,
-    leadership: &Leadership,
-    resource: &ApiResource,
-    meta: &ObjectMeta,
-    owner: &OwnerReference,
-) -> Result<(), Error> {
+pub(crate) fn adopt(target: Target, meta: &ObjectMeta, owner: &OwnerReference) -> Write {
     let owners: Vec<_> = owners(meta).chain([owner]).collect();
-    patch(client, leadership, "adopt", resource, meta, json!({"ownerReferences": owners})).await
+    Write::merge("adopt", target, json!({"metadata": {"ownerReferences": owners}})).unless_changed(meta)
 }
 
 /// Removes the owner reference to a Jitsi or shard from a generated object, so that the object outlives that owner.
-/// Does nothing if the controller did not generate the object, or if no Jitsi or shard owns it.
-pub(crate) async fn release(
-    client: &Client,
-    leadership: &Leadership,
-    resource: &ApiResource,
-    meta: &ObjectMeta,
-) -> Result<(), Error> {
+/// Returns `None` if the controller did not generate the object, or if no Jitsi or shard owns it.
+pub(crate) fn release(target: Target, meta: &ObjectMeta) -> Option<Write> {
     let (ours, others): (Vec<_>, Vec<_>) = owners(meta).partition(|owner| is_our_resource(owner));
     if ours.is_empty() || !is_generated(meta) {
-        return Ok(());
+        return None;
     }
 
-    let change = json!({"ownerReferences": others, "annotations": {RELEASED: "true"}});
-    patch(client, leadership, "release", resource, meta, change).await
-}
-
-async fn patch(
-    client: &Client,
-    leadership: &Leadership,
-    action: &str,
-    resource: &ApiResource,
-    meta: &ObjectMeta,
-    mut change: Value,
-) -> Result<(), Error> {
-    let name = meta.name.as_deref().unwrap_or_default();
-    let namespace = meta.namespace.as_deref().unwrap_or_default();
-    let api: Api<DynamicObject> = Api::namespaced_with(client.clone(), namespace, resource);
-
-    change["resourceVersion"] = json!(meta.resource_version);
-    let params = patching(MANAGER);
-    let patch = Patch::Merge(json!({"metadata": change}));
-    write(leadership, &format!("{action} {} {name}", resource.kind), api.patch(name, &params, &patch)).await?;
-
-    tracing::info!(kind = resource.kind, name, action, "changed the owner of an object");
-    Ok(())
+    let patch = json!({"metadata": {"ownerReferences": others, "annotations": {RELEASED: "true"}}});
+    Some(Write::merge("release", target, patch).unless_changed(meta))
 }

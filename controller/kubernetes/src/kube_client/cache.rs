@@ -47,11 +47,14 @@ fn key(meta: &ObjectMeta) -> (String, String) {
     (meta.namespace.clone().unwrap_or_default(), meta.name.clone().unwrap_or_default())
 }
 
-/// Returns whether labels match a selector whose terms have the forms `key=value`, `key` and `!key`.
-fn matches(meta: &ObjectMeta, selector: &str) -> bool {
-    let label = |key: &str| meta.labels.as_ref().and_then(|labels| labels.get(key));
+/// Returns whether labels match a selector whose terms have the forms `key=value`, `key!=value`, `key` and `!key`.
+pub(crate) fn matches(meta: &ObjectMeta, selector: &str) -> bool {
+    let label = |key: &str| meta.labels.as_ref().and_then(|labels| labels.get(key)).map(String::as_str);
     selector.split_terminator(',').all(|term| match (term.split_once('='), term.strip_prefix('!')) {
-        (Some((key, value)), _) => label(key).is_some_and(|actual| actual == value),
+        (Some((key, value)), _) => match key.strip_suffix('!') {
+            Some(key) => label(key) != Some(value),
+            None => label(key) == Some(value),
+        },
         (None, Some(key)) => label(key).is_none(),
         (None, None) => label(term).is_some(),
     })
@@ -61,7 +64,7 @@ impl WatchCache {
     /// Returns the objects that match a label selector. Returns `None` if the caller must query the API server: the
     /// selector is unsupported, the watch is not running, or only the metadata of a matching object is cached.
     pub(super) fn list<K: Resource + DeserializeOwned>(&self, api: &Api<K>, selector: &str) -> Option<Vec<K>> {
-        let is_unsupported = selector.contains(['(', ' ']) || selector.contains("!=") || selector.contains("==");
+        let is_unsupported = selector.contains(['(', ' ']) || selector.contains("==");
         if is_unsupported {
             return None;
         }
@@ -87,6 +90,12 @@ impl WatchCache {
         let key = (api.namespace().unwrap_or_default().to_owned(), name.to_owned());
         let content = self.0.lock().get(plural(api)).filter(|kind| kind.is_current)?.objects.get(&key)?.content.clone();
         serde_json::from_str(&content?).ok()
+    }
+
+    /// Returns whether the watch is running and has not reported such an object.
+    pub(super) fn lacks<K: Resource>(&self, api: &Api<K>, name: &str) -> bool {
+        let key = (api.namespace().unwrap_or_default().to_owned(), name.to_owned());
+        self.0.lock().get(plural(api)).is_some_and(|kind| kind.is_current && !kind.objects.contains_key(&key))
     }
 
     /// Adds the content of an object that was read from the API server to its cache entry. Does nothing unless the

@@ -6,18 +6,15 @@
 use controller_objects::build::{Component, name};
 use k8s_openapi::api::apps::v1::{Deployment, StatefulSet};
 use kube::{
-    Api, Client,
+    Api,
     api::{ApiResource, DynamicObject},
 };
 use serde_json::{Value, json};
 
-use crate::{
-    apply::{Error, read},
-    kube_client::pass,
-};
+use crate::{apply::Error, kube_client::reader::Reader};
 
 /// Completes `image.registry` and `image.tag` in the `spec` of a shard from the workloads that it has.
-pub(crate) async fn complete(client: &Client, namespace: &str, shard: &str, spec: &mut Value) -> Result<(), Error> {
+pub(crate) async fn complete(reader: &Reader, namespace: &str, shard: &str, spec: &mut Value) -> Result<(), Error> {
     for (component, resource) in [
         (Component::Prosody, ApiResource::erase::<StatefulSet>(&())),
         (Component::Jicofo, ApiResource::erase::<Deployment>(&())),
@@ -29,8 +26,8 @@ pub(crate) async fn complete(client: &Client, namespace: &str, shard: &str, spec
             continue;
         }
 
-        let api: Api<DynamicObject> = Api::namespaced_with(client.clone(), namespace, &resource);
-        let Some(workload) = read("get a workload", pass::get(&api, &name(shard, component))).await? else { continue };
+        let api: Api<DynamicObject> = Api::namespaced_with(reader.client.clone(), namespace, &resource);
+        let Some(workload) = reader.get(&api, &name(shard, component)).await? else { continue };
 
         let containers = workload.data["spec"]["template"]["spec"]["containers"].as_array().into_iter().flatten();
         let mut images = containers.filter_map(|container| container["image"].as_str());

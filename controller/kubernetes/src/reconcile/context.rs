@@ -11,15 +11,20 @@ use jiff::Timestamp;
 use kube::{Client, runtime::controller::Action};
 use tokio::time::Instant;
 
-use super::{Error, LeaderCache, retry_after};
+use super::{Error, LeaderState, retry_after};
 use crate::{
-    apply, clients::PodClient, events::Events, kube_client::pass, lease::Leadership, metrics::Metrics, observe,
+    apply,
+    clients::PodClient,
+    events::Events,
+    kube_client::reader::{Freshness, Reader},
+    lease::Leadership,
+    metrics::Metrics,
+    observe,
 };
 
 /// Maximum number of resources whose consecutive failures are tracked.
 const MAX_TRACKED_RESOURCES: usize = 10_000;
-/// Time for which the list of optional resource kinds is reused by reconciles that read from the watch cache. A
-/// reconcile with fresh reads always queries the API server.
+/// Time for which the list of optional resource kinds is reused, unless everything is read from the API server.
 const KINDS_TTL: Duration = Duration::from_secs(30);
 
 /// State shared by all reconciles.
@@ -29,7 +34,7 @@ pub struct Context {
     /// Leadership handle, checked before each write.
     pub leadership: Leadership,
     /// HTTP client for Jitsi's pods and the proxies.
-    pub media: Box<dyn PodClient>,
+    pub pod_client: Box<dyn PodClient>,
     /// Publisher of Kubernetes events.
     pub events: Events,
     /// The controller's metrics.
@@ -40,8 +45,8 @@ pub struct Context {
     pub clock: Box<dyn Fn() -> Timestamp + Send + Sync>,
     /// Number of consecutive failed reconciles, by resource UID.
     pub failures: Mutex<BTreeMap<String, u32>>,
-    /// Cache of recent reports from bridges, recorders and Jigasi.
-    pub fleet: LeaderCache,
+    /// What the leader remembers between reconciles.
+    pub state: LeaderState,
 }
 
 impl Context {
@@ -71,14 +76,15 @@ impl Context {
     }
 
     /// Returns which of the optional resource kinds (PodMonitor, HTTPRoute) the cluster supports.
-    pub(super) async fn kinds(&self) -> Result<Kinds, apply::Error> {
-        let known = self.fleet.kinds.lock().filter(|(at, _)| pass::is_cached() && at.elapsed() < KINDS_TTL);
+    pub(super) async fn kinds(&self, reader: &Reader) -> Result<Kinds, apply::Error> {
+        let may_reuse = reader.freshness < Freshness::AllFresh;
+        let known = self.state.kinds.lock().filter(|(at, _)| may_reuse && at.elapsed() < KINDS_TTL);
         if let Some((_, kinds)) = known {
             return Ok(kinds);
         }
 
         let kinds = observe::kinds(&self.client).await?;
-        *self.fleet.kinds.lock() = Some((Instant::now(), kinds));
+        *self.state.kinds.lock() = Some((Instant::now(), kinds));
         Ok(kinds)
     }
 

@@ -10,7 +10,7 @@ pub enum Error {
     Apply(#[from] apply::Error),
     /// A command could not be sent to a pod, or the pod did not accept it.
     #[error("failed to send a command to {pod}: {why}")]
-    Untold {
+    PodCommand {
         /// Name of the pod.
         pod: String,
         /// Cause of the failure.
@@ -37,7 +37,7 @@ impl Error {
     pub fn label(&self) -> &'static str {
         match self {
             Self::Apply(error) => error.label(),
-            Self::Untold { .. } => "untold",
+            Self::PodCommand { .. } => "untold",
             Self::Malformed(_) => "malformed",
             Self::Aborted(_) => "aborted",
         }

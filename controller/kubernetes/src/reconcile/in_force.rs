@@ -9,19 +9,28 @@ use controller_objects::{
     resources::references::Reference,
     validate::{self, Defaults, Existing, Invalid},
 };
-use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
+use controller_plan::Note;
+use jiff::Timestamp;
+use k8s_openapi::{api::core::v1::ObjectReference, apimachinery::pkg::apis::meta::v1::ObjectMeta};
 use kube::{
     Api, Resource, ResourceExt,
     api::{ApiResource, DynamicObject},
     core::NamespaceResourceScope,
+    runtime::controller::Action,
 };
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 
-use super::{Context, Error, malformed, stored_state::StoredState};
+use super::{
+    Context, Error,
+    refusal::Subject,
+    status,
+    step::{Executor, Step},
+    stored_state::{StateUpdate, StoredState},
+};
 use crate::{
-    apply::{self, ownership},
-    kube_client::pass,
+    apply::{Target, ownership},
+    kube_client::reader::Reader,
     observe,
     status::Rejection,
 };
@@ -29,6 +38,42 @@ use crate::{
 /// Spec fields whose current values apply even while the rest of the spec is invalid. This is safe because the API
 /// server validates these fields completely.
 const CONTROLS: [&str; 6] = ["paused", "suspend", "shards", "drain", "standby", "retire"];
+
+/// The result of reading a resource.
+pub(super) enum Found<K: Specified> {
+    Gone,
+    Malformed(Box<Malformed>),
+    InForce(InForce<K>),
+}
+
+/// A resource that the API server accepts but the controller cannot parse, and that has no earlier spec. Parts of the
+/// CRD schema accept arbitrary fields, and CRDs change between releases.
+pub(super) struct Malformed {
+    resource: ObjectReference,
+    why: String,
+    /// Reports the error in the status and an event, unless the status already has it.
+    pub(super) report: Step,
+}
+
+impl Malformed {
+    fn new(kind: ApiResource, object: &DynamicObject, why: String, now: Timestamp) -> Self {
+        let resource = object.object_ref(&kind);
+        let rejection = Rejection::malformed(&why);
+        let text = format!("{}. Reconciliation is suspended until this is fixed.", rejection.text);
+
+        let target = Target::new(kind, &object.metadata);
+        let report = status::rejection(target, &object.metadata, &object.data, &rejection, now).map(|write| {
+            // The API server rejects status updates for a resource that violates its CRD schema.
+            Step::Sequence(vec![Step::Optional(Box::new(write.into())), Note::warning("Malformed", text).into()])
+        });
+        Self { resource, why, report: report.unwrap_or_default() }
+    }
+
+    pub(super) async fn apply(self, context: &Context) -> Result<Action, Error> {
+        Executor::new(context, self.resource).take(self.report).await?;
+        Err(Error::Malformed(self.why))
+    }
+}
 
 /// A resource with the spec that is in force.
 pub(super) struct InForce<K: Specified> {
@@ -40,10 +85,11 @@ pub(super) struct InForce<K: Specified> {
     /// Checksum of all inputs whose change starts a rollout: the spec without `CONTROLS` and `groups`, the revisions of
     /// the referenced Secrets and ConfigMaps, and the default images.
     pub(super) revision: String,
+    pub(super) state_update: StateUpdate,
 }
 
-/// Whether `read` also stores the valid spec and the revisions of its references. Only one reconciler of each resource
-/// stores them.
+/// Whether the caller of `read` stores the valid spec and the revisions of its references. Only one reconciler of each
+/// resource does.
 #[derive(Clone, Copy, PartialEq)]
 pub(super) enum Access {
     ReadOnly,
@@ -105,22 +151,18 @@ impl Specified for JitsiShard {
     }
 }
 
-/// Fetches a resource, and returns it with the spec that is in force. Returns `None` if it no longer exists.
-///
-/// # Errors
-/// Fails if a request fails, or if the resource cannot be parsed and has no earlier spec.
+/// Fetches a resource, and returns it with the spec that is in force.
 pub(super) async fn read<K: Specified>(
     context: &Context,
+    reader: &Reader,
     meta: &ObjectMeta,
     access: Access,
-) -> Result<Option<InForce<K>>, Error> {
+) -> Result<Found<K>, Error> {
     let name = meta.name.as_deref().unwrap_or_default();
     let namespace = meta.namespace.as_deref().unwrap_or_default();
-    let api: Api<DynamicObject> =
-        Api::namespaced_with(context.client.clone(), namespace, &ApiResource::erase::<K>(&()));
-    let Some(object) = apply::read(&format!("get the {}", K::kind(&())), pass::get(&api, name)).await? else {
-        return Ok(None);
-    };
+    let kind = ApiResource::erase::<K>(&());
+    let api: Api<DynamicObject> = Api::namespaced_with(reader.client.clone(), namespace, &kind);
+    let Some(object) = reader.get(&api, name).await? else { return Ok(Found::Gone) };
 
     let owner = Owner { kind: K::kind(&()).into_owned(), name: name.to_owned(), uid: object.uid().unwrap_or_default() };
     // A shard that belongs to a Jitsi needs no stored state of its own. The Jitsi stores the last valid spec, and gives
@@ -129,11 +171,11 @@ pub(super) async fn read<K: Specified>(
         && (ownership::is_generated(&object.metadata)
             || object.owner_references().iter().any(|one| one.kind == "Jitsi"));
     let mut state =
-        if is_of_jitsi { StoredState::default() } else { StoredState::load(context, namespace, &owner).await? };
+        if is_of_jitsi { StoredState::default() } else { StoredState::load(reader, namespace, &owner).await? };
 
     let mut spec = object.data["spec"].clone();
     if is_of_jitsi {
-        observe::images::complete(&context.client, namespace, name, &mut spec).await?;
+        observe::images::complete(reader, namespace, name, &mut spec).await?;
     } else {
         state.default_tag = complete_tag(&mut spec, state.default_tag.take(), &context.defaults);
     }
@@ -144,7 +186,7 @@ pub(super) async fn read<K: Specified>(
             let mut existing = None;
             if access == Access::ReadWrite || !is_of_jitsi {
                 let dependencies = validate::dependencies(resource.template());
-                existing = Some(observe::existing(&context.client, namespace, &dependencies).await?);
+                existing = Some(observe::existing(reader, namespace, &dependencies).await?);
             }
 
             resource
@@ -167,7 +209,7 @@ pub(super) async fn read<K: Specified>(
             && let Ok(valid) = parsed.validate(&context.defaults, None)
         {
             let existing =
-                observe::existing(&context.client, namespace, &validate::dependencies(parsed.template())).await?;
+                observe::existing(reader, namespace, &validate::dependencies(parsed.template())).await?;
             has_usable_references = parsed.validate(&context.defaults, Some(&existing)).is_ok();
 
             spec = earlier;
@@ -179,13 +221,13 @@ pub(super) async fn read<K: Specified>(
 
     let resource = match resource {
         Ok(resource) => resource,
-        Err(error) if access == Access::ReadOnly => return Err(Error::Malformed(error)),
-        Err(error) => return Err(malformed::report::<K>(context, &object, error).await),
+        Err(why) => return Ok(Found::Malformed(Box::new(Malformed::new(kind, &object, why, context.now())))),
     };
 
     let is_active = spec["paused"] != true && spec["suspend"] != true && object.metadata.deletion_timestamp.is_none();
     let mut settings = with_controls(spec, &Value::Null);
     let mut revisions = BTreeMap::new();
+    let mut state_update = StateUpdate::default();
     if let Some(model) = model.as_mut()
         && !is_of_jitsi
     {
@@ -193,7 +235,15 @@ pub(super) async fn read<K: Specified>(
         let mut warning = None;
         let may_store = access == Access::ReadWrite && is_active && has_usable_references;
         if may_store {
-            warning = update(context, namespace, &owner, &mut state, &settings, &references).await?;
+            let mut next = state.clone();
+            next.spec = Some(settings.clone());
+            let releases = next.sync_references(reader, namespace, &references).await?;
+            state_update = StateUpdate { releases, save: next.save(namespace, &owner) };
+
+            match context.state.refusals.get(&owner.uid, Subject::StoredState) {
+                Some(obstacle) => warning = Some(unsaved_state(&obstacle)),
+                None => state = next,
+            }
         }
         revisions = state.revisions(&references);
         K::complete(model, &revisions, warning.or_else(|| outdated_tag(&state, &context.defaults)));
@@ -203,7 +253,7 @@ pub(super) async fn read<K: Specified>(
     settings.as_object_mut().map(|settings| settings.remove("groups"));
     let Defaults { registry, tag, proxy_image, .. } = &context.defaults;
     let revision = build::checksum(&(settings, revisions, registry, tag, proxy_image));
-    Ok(Some(InForce { resource, model, rejection, revision }))
+    Ok(Found::InForce(InForce { resource, model, rejection, revision, state_update }))
 }
 
 /// Gives a spec without `image.tag` the default that it has had so far, so that an update of the controller does not
@@ -225,30 +275,9 @@ fn outdated_tag(state: &StoredState, defaults: &Defaults) -> Option<Problem> {
     Some(Problem { path: "spec.image.tag".to_owned(), advice })
 }
 
-/// Stores the valid spec and the revisions of its references. If the API server refuses that, `state` stays unchanged
-/// and a warning is returned, so that the reconcile can continue.
-async fn update(
-    context: &Context,
-    namespace: &str,
-    owner: &Owner,
-    state: &mut StoredState,
-    spec: &Value,
-    references: &[Reference],
-) -> Result<Option<Problem>, apply::Error> {
-    let mut next = state.clone();
-    next.spec = Some(spec.clone());
-    next.sync_references(context, namespace, references).await?;
-
-    if let Err(error) = next.save(context, namespace, owner).await {
-        let advice = format!(
-            "changed Secrets and ConfigMaps are not rolled out; waiting for {}",
-            error.obstacle().ok_or(error)?
-        );
-        return Ok(Some(Problem { path: "spec".to_owned(), advice }));
-    }
-
-    *state = next;
-    Ok(None)
+fn unsaved_state(obstacle: &str) -> Problem {
+    let advice = format!("changed Secrets and ConfigMaps are not rolled out; waiting for {obstacle}");
+    Problem { path: "spec".to_owned(), advice }
 }
 
 fn with_spec<K: DeserializeOwned>(object: &DynamicObject, spec: &Value) -> Result<Box<K>, String> {

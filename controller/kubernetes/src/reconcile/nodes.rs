@@ -11,11 +11,11 @@ use std::{
 use controller_plan::elapsed;
 use futures_util::{StreamExt, stream};
 use jiff::Timestamp;
-use k8s_openapi::api::core::v1::Node;
-use kube::{Api, Client};
+use k8s_openapi::api::core::v1::{Node, Pod};
+use kube::Api;
 use parking_lot::Mutex;
 
-use crate::{apply::read, kube_client::pass};
+use crate::{kube_client::reader::Reader, observe::PodView};
 
 /// Time for which a node's state is cached. All shards share the cache.
 const CACHE_TTL: Duration = Duration::from_secs(9);
@@ -104,15 +104,13 @@ impl Nodes {
         std::mem::take(&mut self.known().changed_shards)
     }
 
-    /// Returns the state of the named nodes. Nodes whose state is unknown are omitted.
-    pub(super) async fn states(&self, client: &Client, names: &[&str], now: Timestamp) -> BTreeMap<String, NodeState> {
+    /// Returns the state of the nodes that run these pods. Nodes whose state is unknown are omitted.
+    pub(super) async fn states(&self, reader: &Reader, pods: &[Pod], now: Timestamp) -> BTreeMap<String, NodeState> {
         if self.is_forbidden(now) {
             return BTreeMap::new();
         }
 
-        let mut wanted: Vec<&str> = names.to_vec();
-        wanted.sort_unstable();
-        wanted.dedup();
+        let wanted: BTreeSet<&str> = pods.iter().map(PodView).filter_map(PodView::node_name).collect();
         let due: Vec<String> = {
             let mut known = self.known();
             known.states.retain(|_, (at, _)| elapsed(*at, now) < STALE_TTL);
@@ -120,11 +118,11 @@ impl Nodes {
             wanted.iter().filter(|name| !is_fresh(name)).map(|name| (*name).to_owned()).collect()
         };
 
-        let api: Api<Node> = Api::all(client.clone());
+        let api: Api<Node> = Api::all(reader.client.clone());
         let results = stream::iter(due.into_iter().map(|name| {
             let api = api.clone();
             async move {
-                let result = read("get a Node", pass::get(&api, &name)).await;
+                let result = reader.get(&api, &name).await;
                 (name, result)
             }
         }));

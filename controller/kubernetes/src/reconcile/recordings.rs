@@ -2,17 +2,16 @@
 //!
 //! A Jitsi does both for all of its recorders, because a recording can outlive the spec and the service of its shard.
 
-use controller_api::{BUCKET, GroupKind, MANAGER};
+use controller_api::{BUCKET, GroupKind};
 use controller_objects::{build, model::ShardModel, resources::references::BUCKET_KEYS_VOLUME};
 use controller_plan::count;
 use jiff::Timestamp;
 use k8s_openapi::api::core::v1::Pod;
-use kube::{Api, ResourceExt, api::Patch};
+use kube::ResourceExt;
 use serde_json::json;
 
-use super::Context;
+use super::{disruption, step::Step};
 use crate::{
-    apply::{self, patching, write},
     observe::{
         PodView,
         recorder::{bucket_advice, is_at_risk, is_stranded, is_waiting},
@@ -40,23 +39,12 @@ pub(super) fn condition(pods: &[Pod], now: Timestamp) -> Option<Fact> {
 }
 
 /// Writes the current address of the bucket to each waiting recorder, whose script reads it before the next attempt.
-pub(super) async fn correct_buckets(context: &Context, pods: &[Pod], model: &ShardModel) -> Result<(), apply::Error> {
-    for pod in pods.iter().filter(|pod| is_waiting(pod)) {
-        let Some(address) = bucket_address(pod, model) else { continue };
-        if PodView(pod).annotation(BUCKET) == Some(&address) {
-            continue;
-        }
-
-        let api: Api<Pod> = Api::namespaced(context.client.clone(), &model.namespace);
-        let patch = Patch::Merge(json!({"metadata": {"uid": pod.uid(), "annotations": {BUCKET: address}}}));
-        let (name, params) = (pod.name_any(), patching(MANAGER));
-
-        match write(&context.leadership, &format!("annotate Pod {name}"), api.patch(&name, &params, &patch)).await {
-            Err(error) if !error.is_gone() => return Err(error),
-            _ => {}
-        }
-    }
-    Ok(())
+pub(super) fn correct_buckets(pods: &[Pod], model: &ShardModel) -> Step {
+    Step::sequence(pods.iter().filter(|pod| is_waiting(pod)).filter_map(|pod| {
+        let address = bucket_address(pod, model)?;
+        let is_outdated = PodView(pod).annotation(BUCKET) != Some(&address);
+        is_outdated.then(|| disruption::annotate(pod, &json!({BUCKET: address})))
+    }))
 }
 
 /// Returns the bucket's URL, name and region, unless the pod has the keys of another bucket.

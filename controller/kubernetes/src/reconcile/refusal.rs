@@ -9,26 +9,36 @@ use kube::Client;
 use parking_lot::Mutex;
 
 use super::Error;
-use crate::{apply::LiveObjects, observe::admission};
+use crate::{
+    apply::{self, LiveObjects},
+    observe::admission,
+};
 
 /// Time for which the first rejection message is kept instead of being replaced by later ones. An admission webhook's
 /// message may differ for every request, and each status change would trigger another reconcile.
 const MESSAGE_TTL: Duration = Duration::from_secs(300);
 
-/// The messages of rejected writes. The key is a shard's UID with the kind of a group, or with `None` for the shard's
-/// other objects. The pods of a StatefulSet have the StatefulSet's UID with `None`.
+/// The messages of rejected writes, by the UID of the resource, or of the StatefulSet whose pods are refused.
 #[derive(Debug, Default)]
 pub(super) struct Refusals(Mutex<BTreeMap<Key, (Timestamp, String)>>);
 
-type Key = (String, Option<GroupKind>);
+type Key = (String, Subject);
+
+/// What a rejected write was about.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Subject {
+    Objects,
+    StoredState,
+    Group(GroupKind),
+}
 
 impl Refusals {
     /// Records the result of executing a group's plan.
-    pub(super) fn record(&self, shard: &str, kind: GroupKind, result: &Result<(), Error>, now: Timestamp) {
+    pub(super) fn record_group(&self, shard: &str, kind: GroupKind, result: &Result<(), Error>, now: Timestamp) {
         let mut all = self.0.lock();
         all.retain(|_, (at, _)| elapsed(*at, now) < MESSAGE_TTL);
 
-        let key = (shard.to_owned(), Some(kind));
+        let key = (shard.to_owned(), Subject::Group(kind));
         match result {
             Ok(()) => _ = all.remove(&key),
             Err(Error::Apply(error)) if !error.is_gone() => {
@@ -40,15 +50,15 @@ impl Refusals {
         }
     }
 
-    /// Records the result of writing a shard's objects.
-    pub(super) fn record_objects(&self, shard: &str, result: &Result<(), Error>, now: Timestamp) {
+    /// Records the result of other writes. Returns whether a refusal has begun or ended, so that the decision was based
+    /// on the opposite.
+    pub(super) fn record(&self, uid: &str, subject: Subject, result: &Result<(), apply::Error>, now: Timestamp) -> bool {
         let mut all = self.0.lock();
-        let key = (shard.to_owned(), None);
+        let key = (uid.to_owned(), subject);
 
         match result {
-            Ok(()) => _ = all.remove(&key),
-            Err(Error::Apply(error)) => all.extend(error.obstacle().map(|obstacle| (key, (now, obstacle)))),
-            Err(_) => {}
+            Ok(()) => all.remove(&key).is_some(),
+            Err(error) => error.obstacle().is_some_and(|obstacle| all.insert(key, (now, obstacle)).is_none()),
         }
     }
 
@@ -58,18 +68,18 @@ impl Refusals {
             let mut all = self.0.lock();
             all.retain(|_, (at, _)| elapsed(*at, now) < MESSAGE_TTL);
 
-            let (_, message) = all.entry((set.uid.unwrap_or_default(), None)).or_insert((now, message));
+            let (_, message) = all.entry((set.uid.unwrap_or_default(), Subject::Objects)).or_insert((now, message));
             live.refused_pods.insert(set.name.unwrap_or_default(), message.clone());
         }
     }
 
-    pub(super) fn of_objects(&self, shard: &str) -> Option<String> {
-        self.0.lock().get(&(shard.to_owned(), None)).map(|(_, message)| message.clone())
+    pub(super) fn get(&self, uid: &str, subject: Subject) -> Option<String> {
+        self.0.lock().get(&(uid.to_owned(), subject)).map(|(_, message)| message.clone())
     }
 
-    pub(super) fn get(&self, shard: &str, kind: GroupKind) -> Option<String> {
-        let all = self.0.lock();
-        all.get(&(shard.to_owned(), Some(kind))).map(|(_, message)| message.clone())
+    /// Returns why the API server refused the latest write of each of a shard's groups.
+    pub(super) fn of_groups(&self, shard: &str) -> BTreeMap<GroupKind, String> {
+        GroupKind::ALL.into_iter().filter_map(|kind| Some((kind, self.get(shard, Subject::Group(kind))?))).collect()
     }
 }
 

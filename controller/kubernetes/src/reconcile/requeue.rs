@@ -9,6 +9,8 @@ use super::Error;
 
 /// Requeue interval for a healthy resource that has not changed.
 pub(super) const RESYNC_INTERVAL: Duration = Duration::from_secs(300);
+/// Requeue interval if a decision was based on something that its own writes have changed.
+pub(super) const AT_ONCE: Duration = Duration::from_millis(200);
 /// Requeue interval of the group reconciler, and therefore the interval at which every pod of a group is polled.
 pub(super) const GROUP_POLL_INTERVAL: Duration = Duration::from_secs(10);
 /// The backoff ends at the poll interval, because one failure must not delay the work on a shard's other pods.
@@ -19,7 +21,7 @@ const ERROR_BACKOFF: Backoff = Backoff::new(Duration::from_secs(1), GROUP_POLL_I
 pub fn retry_after(error: &Error, failures: u32) -> Action {
     match error {
         Error::Malformed(_) => Action::await_change(),
-        Error::Apply(error) if error.is_conflict() => Action::requeue(Duration::from_millis(200)),
+        Error::Apply(error) if error.is_conflict() => Action::requeue(AT_ONCE),
         _ => Action::requeue(ERROR_BACKOFF.after(failures)),
     }
 }

@@ -1,23 +1,20 @@
-//! Writes statuses when they change, and rate-limits changes that affect only participant counts.
+//! Decides when a status is written, and rate-limits changes that affect only participant counts.
 
 use std::time::Duration;
 
 use controller_api::{AutoscalingStatus, JitsiStatus, Phase, ShardStatus, ShardSummary};
 use controller_plan::drain;
+use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, ObjectMeta};
-use kube::{
-    Api, Resource,
-    api::{ApiResource, DynamicObject, Patch, PatchParams},
-    core::NamespaceResourceScope,
-};
+use kube::Resource;
 use serde::Serialize;
 use serde_json::{Value, json};
 
-use super::{Context, Error};
+use super::step::Executor;
 use crate::{
-    apply::{self, STATUS_MANAGER},
-    kube_client::pass,
-    status::{Rejection, conditions},
+    apply::{self, STATUS_MANAGER, Target, Write},
+    kube_client::reader::Freshness,
+    status::{Rejection, conditions, kinds},
 };
 
 /// Interval at which participant counts are refreshed while no decision depends on them.
@@ -28,6 +25,9 @@ pub(super) const COUNTS_INTERVAL: Duration = Duration::from_secs(60);
 pub(super) trait WithCounts: Serialize + PartialEq + Sized {
     /// Returns the status without the fields that depend on participant counts.
     fn without_counts(&self) -> Self;
+
+    /// Returns whether the change from `old` only describes progress, and so records no decision.
+    fn is_progress_since(&self, old: &Self) -> bool;
 
     /// Returns the minimum interval between writes that change only the counts.
     fn counts_interval(&self) -> Duration {
@@ -53,6 +53,21 @@ impl WithCounts for ShardStatus {
         rest
     }
 
+    fn is_progress_since(&self, old: &Self) -> bool {
+        let is_starting =
+            |status: &Self| status.state.is_none() && matches!(status.phase, Some(Phase::Pending | Phase::Starting));
+        let decisions = |status: &Self| {
+            // The other conditions make a Jitsi replace the shard, or other shards give way to it.
+            let of_readiness = [kinds::SIGNALLING, kinds::BRIDGES, kinds::RECORDERS, kinds::VISITORS];
+            let mut conditions = condition_states(&status.conditions);
+            conditions.retain(|(kind, _)| !of_readiness.contains(&kind.as_str()));
+
+            (status.observed_generation, status.signalling_revision.clone(), status.rolled_out.clone(), conditions)
+        };
+
+        is_starting(self) && is_starting(old) && decisions(self) == decisions(old)
+    }
+
     fn counts_interval(&self) -> Duration {
         if is_draining(self) { drain::POLL_INTERVAL } else { COUNTS_INTERVAL }
     }
@@ -76,49 +91,70 @@ impl WithCounts for JitsiStatus {
         let autoscaling = self.autoscaling.clone().map(|all| AutoscalingStatus { stress: None, why: None, ..all });
         Self { conferences: occupancy(self.conferences), autoscaling, shard_statuses: shards.collect(), ..self.clone() }
     }
+
+    fn is_progress_since(&self, old: &Self) -> bool {
+        let decisions = |status: &Self| {
+            let Self { observed_generation, phase, desired_shards, autoscaling, rolled_out, .. } = status.without_counts();
+            (observed_generation, phase, desired_shards, autoscaling, rolled_out, condition_states(&status.conditions))
+        };
+
+        matches!(self.phase, Some(Phase::Starting | Phase::Progressing)) && decisions(self) == decisions(old)
+    }
 }
 
-/// Writes the status if an update is due. The write fails if the object has changed since it was read. Returns the
-/// object's current resourceVersion.
-pub(super) async fn write<K, S>(
-    context: &Context,
-    object: &K,
-    old: Option<&S>,
-    status: &S,
-) -> Result<Option<String>, Error>
-where
-    K: Resource<Scope = NamespaceResourceScope, DynamicType = ()>,
-    S: WithCounts,
-{
-    let meta = object.meta();
-    let now = context.now();
-    let uid = meta.uid.as_deref().unwrap_or_default();
-
-    let old_enough = || context.fleet.counts_written(uid, now).is_none_or(|age| age >= status.counts_interval());
-    let only_counts = old.is_some_and(|old| old.without_counts() == status.without_counts());
-    if old == Some(status) || (only_counts && !old_enough()) {
-        return Ok(meta.resource_version.clone());
-    }
-
-    if !only_counts {
-        pass::restart_if_cached().await;
-    }
-    let version = put::<K>(context, meta, status).await?;
-    context.fleet.set_counts_written(uid, now);
-    Ok(version)
+fn condition_states(conditions: &[Condition]) -> Vec<(String, String)> {
+    conditions.iter().map(|condition| (condition.type_.clone(), condition.status.clone())).collect()
 }
 
-/// Writes the rejection to the status of a resource that has no valid spec, neither a current nor an earlier one.
-/// Returns whether the status changed.
-pub(super) async fn write_rejection<K>(
-    context: &Context,
+/// A write of the status, which fails if the resource has changed since it was read.
+pub(super) struct StatusUpdate {
+    pub(super) write: Write,
+    pub(super) required_freshness: Freshness,
+}
+
+impl StatusUpdate {
+    /// Returns the update, if one is due. `counts_age` is the time since this leader last wrote the status.
+    pub(super) fn new<K, S>(resource: &K, old: Option<&S>, new: &S, counts_age: Option<Duration>) -> Option<Self>
+    where
+        K: Resource<DynamicType = ()>,
+        S: WithCounts,
+    {
+        let only_counts = old.is_some_and(|old| old.without_counts() == new.without_counts());
+        if old == Some(new) || (only_counts && counts_age.is_some_and(|age| age < new.counts_interval())) {
+            return None;
+        }
+
+        let required_freshness = if only_counts {
+            // The counts were polled, and do not come from the cache.
+            Freshness::Cached
+        } else if old.is_some_and(|old| new.is_progress_since(old)) {
+            Freshness::CaughtUp
+        } else {
+            Freshness::Fresh
+        };
+        Some(Self { write: write(Target::of(resource), resource.meta(), new), required_freshness })
+    }
+
+    pub(super) async fn send(&self, executor: &mut Executor<'_>) -> Result<(), apply::Error> {
+        executor.send(self.write.clone()).await?;
+        executor.context.state.set_counts_written(executor.uid(), executor.context.now());
+        Ok(())
+    }
+}
+
+pub(super) fn write(target: Target, meta: &ObjectMeta, status: &impl Serialize) -> Write {
+    Write::status(target, None, status, STATUS_MANAGER).unless_changed(meta)
+}
+
+/// Reports the rejection in the status of a resource that has no valid spec, neither a current nor an earlier one.
+/// Returns `None` if the status already does.
+pub(super) fn rejection(
+    target: Target,
     meta: &ObjectMeta,
     resource: &Value,
     rejection: &Rejection,
-) -> Result<bool, apply::Error>
-where
-    K: Resource<DynamicType = (), Scope = NamespaceResourceScope>,
-{
+    now: Timestamp,
+) -> Option<Write> {
     let mut old = resource["status"].as_object().cloned().unwrap_or_default();
     // The group reconciler owns `groups`.
     old.remove("groups");
@@ -126,7 +162,7 @@ where
     let mut new = json!(old);
     let before: Vec<Condition> = serde_json::from_value(new["conditions"].take()).unwrap_or_default();
     // Keep only the conditions that report the rejection, because nothing would keep the others up to date.
-    new["conditions"] = json!(conditions(&before, rejection.facts(), meta.generation, context.now()));
+    new["conditions"] = json!(conditions(&before, rejection.facts(), meta.generation, now));
     new["observedGeneration"] = json!(meta.generation);
     new["phase"] = json!(Phase::Invalid);
     new["waitingFor"] = json!(rejection.waiting_for());
@@ -134,45 +170,7 @@ where
         new["desiredShards"] = shards.clone();
     }
 
-    if new.as_object() == Some(&old) {
-        return Ok(false);
-    }
-    pass::restart_if_cached().await;
-    put::<K>(context, meta, &new).await.map(|_| true)
-}
-
-/// Writes the status, with the resourceVersion in `meta` as a precondition. The response is parsed as a dynamic object,
-/// because its spec may be malformed. A reconcile that reads from the watch cache may call this only if nothing but the
-/// participant counts has changed.
-pub(super) async fn put<K>(
-    context: &Context,
-    meta: &ObjectMeta,
-    status: &impl Serialize,
-) -> Result<Option<String>, apply::Error>
-where
-    K: Resource<Scope = NamespaceResourceScope, DynamicType = ()>,
-{
-    let name = meta.name.as_deref().unwrap_or_default();
-    let namespace = meta.namespace.as_deref().unwrap_or_default();
-    let api: Api<DynamicObject> =
-        Api::namespaced_with(context.client.clone(), namespace, &ApiResource::erase::<K>(&()));
-
-    let document = json!({
-        "apiVersion": K::api_version(&()),
-        "kind": K::kind(&()),
-        "metadata": {"name": name, "resourceVersion": meta.resource_version},
-        "status": status,
-    });
-
-    let what = format!("write the status of {} {name}", K::kind(&()));
-    let params = PatchParams::apply(STATUS_MANAGER).force();
-    let patch = Patch::Apply(&document);
-    match apply::write_report(&context.leadership, &what, api.patch_status(name, &params, &patch)).await {
-        Ok(response) => Ok(response.metadata.resource_version),
-        // The resource was deleted, so its status no longer matters.
-        Err(error) if error.is_not_found() => Ok(None),
-        Err(error) => Err(error),
-    }
+    (new.as_object() != Some(&old)).then(|| write(target, meta, &new))
 }
 
 #[cfg(test)]
@@ -180,6 +178,33 @@ mod tests {
     use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 
     use super::*;
+
+    #[test]
+    fn only_the_progress_of_an_unpublished_shard_is_written_from_the_cache() {
+        let shard = controller_api::JitsiShard::new("a", serde_json::from_value(json!({"domain": "a.org"})).unwrap());
+        let required = |old: &ShardStatus, new: ShardStatus| {
+            StatusUpdate::new(&shard, Some(old), &new, Some(Duration::ZERO)).map(|update| update.required_freshness)
+        };
+        let with = |kind, holds| {
+            conditions(&[], vec![crate::status::Fact::new(kind, holds, "Reason", "")], None, Timestamp::UNIX_EPOCH)
+        };
+
+        let old = ShardStatus { phase: Some(Phase::Starting), conditions: with(kinds::BRIDGES, false), ..Default::default() };
+        let progress = ShardStatus { conditions: with(kinds::BRIDGES, true), ..old.clone() };
+        assert_eq!(required(&old, old.clone()), None);
+        assert_eq!(required(&old, progress.clone()), Some(Freshness::CaughtUp));
+
+        for decision in [
+            ShardStatus { phase: Some(Phase::Ready), ..old.clone() },
+            ShardStatus { rolled_out: Some("1".to_owned()), ..old.clone() },
+            ShardStatus { conditions: with(kinds::LACKS_CAPACITY, true), ..old.clone() },
+        ] {
+            assert_eq!(required(&old, decision), Some(Freshness::Fresh));
+        }
+
+        let published = |status| ShardStatus { state: Some(controller_api::ShardState::Ready), ..status };
+        assert_eq!(required(&published(old), published(progress)), Some(Freshness::Fresh));
+    }
 
     #[test]
     fn only_count_changes_are_rate_limited() {
@@ -191,7 +216,7 @@ mod tests {
         };
         assert_eq!(status(1, "web").without_counts(), status(2, "web").without_counts());
         assert_ne!(status(1, "web").without_counts(), status(1, "prosody").without_counts());
-        let draining = |status| ShardStatus { drain_started_at: Some(Time(jiff::Timestamp::UNIX_EPOCH)), ..status };
+        let draining = |status| ShardStatus { drain_started_at: Some(Time(Timestamp::UNIX_EPOCH)), ..status };
         let (two, one) = (draining(status(2, "2 conferences to end")), draining(status(1, "1 conference to end")));
         assert_eq!(two.without_counts(), one.without_counts());
         assert!(one.counts_interval() < COUNTS_INTERVAL);

@@ -20,10 +20,10 @@ use kube::{ResourceExt, api::ApiResource, core::GroupVersionKind};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
-use super::Context;
+use super::{refusal::Subject, step::{Executor, Step}};
 use crate::{
-    apply::{self, Error, LiveObjects, ownership},
-    kube_client::pass,
+    apply::{self, Error, LiveObjects, Target, Write, ownership},
+    kube_client::reader::Reader,
     observe,
 };
 
@@ -54,9 +54,9 @@ fn name(owner: &Owner) -> String {
 }
 
 impl StoredState {
-    pub(super) async fn load(context: &Context, namespace: &str, owner: &Owner) -> Result<Self, Error> {
+    pub(super) async fn load(reader: &Reader, namespace: &str, owner: &Owner) -> Result<Self, Error> {
         let mut live = LiveObjects::default();
-        live.look_for(&context.client, namespace, &[(GroupVersionKind::gvk("", "v1", "Secret"), name(owner))]).await?;
+        live.look_for(reader, namespace, &[(GroupVersionKind::gvk("", "v1", "Secret"), name(owner))]).await?;
         live.retain_own(owner);
 
         // Ignore a Secret with another owner. It is the state of a deleted resource of the same name, and awaits
@@ -68,8 +68,8 @@ impl StoredState {
         Ok(Self { live, ..state.unwrap_or_default() })
     }
 
-    /// Writes the state if it has changed.
-    pub(super) async fn save(&self, context: &Context, namespace: &str, owner: &Owner) -> Result<(), Error> {
+    /// Returns the step that writes the state if it has changed.
+    pub(super) fn save(&self, namespace: &str, owner: &Owner) -> Step {
         let mut labels = labels::common(&owner.name, &component(owner));
         labels.insert(owner.label().to_owned(), owner.name.clone());
         let metadata = ObjectMeta {
@@ -86,27 +86,28 @@ impl StoredState {
         let metadata = labels::with_defaults(metadata, &labels, &annotations);
 
         let secret = opaque(metadata, [(KEY, json!(self).to_string().as_str())]);
-        apply::apply(&context.client, &context.leadership, &self.live, &[&secret]).await.map(drop)
+        Step::Apply(apply::changes(&self.live, &[&secret]))
     }
 
     /// Reads the referenced Secrets and ConfigMaps, and increments the revision of each reference whose data has
-    /// changed. If the controller generated one of these objects, its owner reference is removed, so that the object is
-    /// not deleted with the Jitsi or shard that it was generated for.
+    /// changed. Returns the writes that remove the owner references of generated objects among them, so that those are
+    /// not deleted with the Jitsi or shard that they were generated for.
     pub(super) async fn sync_references(
         &mut self,
-        context: &Context,
+        reader: &Reader,
         namespace: &str,
         references: &[Reference],
-    ) -> Result<(), Error> {
+    ) -> Result<Vec<Write>, Error> {
+        let mut releases = Vec::new();
         for keys in references.chunk_by(|one, next| (one.is_secret, &one.name) == (next.is_secret, &next.name)) {
             let (kind, resource) = if keys[0].is_secret {
                 (DependencyKind::Secret, ApiResource::erase::<Secret>(&()))
             } else {
                 (DependencyKind::ConfigMap, ApiResource::erase::<ConfigMap>(&()))
             };
-            let found = observe::data(&context.client, namespace, kind, &keys[0].name).await?;
+            let found = observe::data(reader, namespace, kind, &keys[0].name).await?;
             if let Some((meta, _)) = &found {
-                ownership::release(&context.client, &context.leadership, &resource, meta).await?;
+                releases.extend(ownership::release(Target::new(resource, meta), meta));
             }
 
             for reference in keys {
@@ -122,10 +123,11 @@ impl StoredState {
                 // A missing object or key does not count as a change. A change would replace the pods, and the new pods
                 // could not start without the data.
                 if let Some(current) = current.filter(|current| current != known) {
-                    pass::restart_if_cached().await;
                     *known = current;
                     *revision = revision.saturating_add(1);
-                    tracing::info!(namespace, %reference, "a referenced object has changed");
+                    if reader.is_fresh() {
+                        tracing::info!(namespace, %reference, "a referenced object has changed");
+                    }
                 }
             }
         }
@@ -133,7 +135,7 @@ impl StoredState {
         if self.references.len() > MAX_REFERENCES {
             self.references.retain(|known, _| references.iter().any(|reference| reference.to_string() == *known));
         }
-        Ok(())
+        Ok(releases)
     }
 
     /// Returns the revisions of those references that have ever changed.
@@ -143,5 +145,32 @@ impl StoredState {
             .filter(|(_, (_, revision))| *revision > 0)
             .map(|(reference, (_, revision))| (reference.clone(), *revision))
             .collect()
+    }
+}
+
+/// The writes that store a valid spec. They precede all others, because those may use the new revisions.
+#[derive(Default)]
+pub(super) struct StateUpdate {
+    pub(super) releases: Vec<Write>,
+    pub(super) save: Step,
+}
+
+impl StateUpdate {
+    pub(super) fn has_writes(&self) -> bool {
+        !self.releases.is_empty() || self.save.has_writes()
+    }
+
+    /// Returns whether the rest of the decision still holds. It does not if the API server has begun or ceased to refuse
+    /// the state, because the stored revisions stay in force during a refusal.
+    pub(super) async fn send(self, executor: &mut Executor<'_>) -> Result<bool, Error> {
+        executor.take(Step::sequence(self.releases)).await?;
+        let result = executor.take(self.save).await;
+
+        let context = executor.context;
+        let has_changed = context.state.refusals.record(executor.uid(), Subject::StoredState, &result, context.now());
+        match result {
+            Err(error) if error.obstacle().is_none() => Err(error),
+            _ => Ok(!has_changed),
+        }
     }
 }

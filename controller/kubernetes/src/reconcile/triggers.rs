@@ -22,17 +22,17 @@ pub fn changed_shards(context: Arc<Context>) -> impl Stream<Item = BTreeSet<Stri
         async move {
             tokio::time::sleep(POLL_INTERVAL).await;
 
-            let poller = &context.fleet.focus_watch;
+            let poller = &context.state.jicofo;
             let due = poller.due(context.now());
             let polls = due.iter().map(async |(shard, addresses)| {
                 let at = context.now();
-                let response = JicofoStats::any(&observe::jicofo_stats(&*context.media, addresses).await);
+                let response = JicofoStats::any(&observe::jicofo_stats(&*context.pod_client, addresses).await);
                 poller.record_poll(shard, &response, at).then(|| shard.clone())
             });
 
             let mut changed: BTreeSet<_> = join_all(polls).await.into_iter().flatten().collect();
-            changed.extend(context.fleet.nodes.take_changed_shards());
-            changed.extend(context.fleet.refused_shards.take_changed());
+            changed.extend(context.state.nodes.take_changed_shards());
+            changed.extend(context.state.refused_shards.take_changed());
             (!changed.is_empty()).then_some(changed)
         }
     })

@@ -123,7 +123,7 @@ async fn rbac_roles_grant_exactly_what_controller_uses() {
     let mut kinds = owned_kinds(Kinds { pod_monitor: true, http_route: true });
     kinds.retain(|gvk| gvk.kind != "Secret");
     let live =
-        LiveObjects::list(&kit.client(), kit.namespace(), &kinds, "app.kubernetes.io/part-of=jitsi").await.unwrap();
+        LiveObjects::list(&kit.reader(), kit.namespace(), &kinds, "app.kubernetes.io/part-of=jitsi").await.unwrap();
     for gvk in &kinds {
         let Some(original) = live
             .of_kind(&gvk.kind)

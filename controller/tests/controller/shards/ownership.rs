@@ -20,7 +20,7 @@ async fn back_up(kit: &TestController) -> Vec<DynamicObject> {
     let mut kinds = owned_kinds(Kinds::default());
     kinds.push(GroupVersionKind::gvk("", "v1", "Pod"));
     kinds.extend(["Jitsi", "JitsiShard"].map(|kind| GroupVersionKind::gvk("apps.jit.si", "v1alpha1", kind)));
-    let live = LiveObjects::list(&kit.client(), kit.namespace(), &kinds, "").await.unwrap();
+    let live = LiveObjects::list(&kit.reader(), kit.namespace(), &kinds, "").await.unwrap();
     let all = kinds.iter().flat_map(|kind| live.of_kind(&kind.kind));
     all.filter(|object| object.name_any().starts_with("jitsi-sample") && object.metadata.generate_name.is_none())
         .cloned()

@@ -1,6 +1,8 @@
 //! Settings and costs that matter to the tools around the controller.
 
-use controller_api::Phase;
+use std::time::Duration;
+
+use controller_api::{Phase, REPORT};
 use kube::{ResourceExt, api::DeleteParams};
 use serde_json::json;
 use testkit::Fault;
@@ -23,6 +25,49 @@ async fn controller_at_rest_reads_no_objects() {
     .await;
 }
 
+/// The number depends a little on how the changes of the pods coincide, so the limit has a margin.
+#[tokio::test(start_paused = true)]
+async fn creating_a_shard_takes_few_requests() {
+    let kit = TestController::sample().await;
+    tokio::time::sleep(MINUTE).await;
+    kit.clear_requests();
+
+    kit.scale(2).await;
+    kit.wait_ready(2).await;
+
+    let requests = kit.requests_by("one").into_iter().filter(|one| one.verb != "watch");
+    let requests: Vec<_> = requests.map(|one| format!("{} {} {:?}", one.verb, one.resource, one.name)).collect();
+    println!("{} requests", requests.len());
+    assert!(requests.len() <= 15, "{requests:#?}");
+}
+
+#[tokio::test(start_paused = true)]
+async fn running_meetings_cause_no_steady_writes_to_pods() {
+    const BRIDGE: &str = "alone-jvb-0";
+    let kit = ShardFixture::bridges(1, json!({})).await;
+    let wait_for_report = async |participants: u64| {
+        let text = format!("\"endpoints\":{participants},");
+        kit.eventually(&text, async || kit.pod(BRIDGE).await.annotations()[REPORT].contains(&text)).await;
+    };
+    kit.instances.set(BRIDGE, |bridge| (bridge.stress, bridge.participants) = (0.3, 40));
+    wait_for_report(40).await;
+
+    kit.clear_requests();
+    for round in 0..20_u32 {
+        let load = (0.3 + f64::from(round) / 1000.0, u64::from(39 + round % 3));
+        kit.instances.set(BRIDGE, |bridge| (bridge.stress, bridge.participants) = load);
+        tokio::time::sleep(Duration::from_secs(10)).await;
+    }
+    let mut writes = kit.writes_by("one");
+    writes.retain(|write| write.contains("/pods"));
+    assert_eq!(writes, Vec::<String>::new());
+
+    let start = tokio::time::Instant::now();
+    kit.instances.set(BRIDGE, |bridge| bridge.participants = 46);
+    wait_for_report(46).await;
+    assert!(start.elapsed() < 3 * MINUTE, "a larger change is written soon");
+}
+
 #[tokio::test(start_paused = true)]
 async fn stale_cache_causes_no_write() {
     let kit = ShardFixture::start(json!({})).await;
@@ -32,11 +77,12 @@ async fn stale_cache_causes_no_write() {
     }
     let _controller = kit.run("one").await;
     kit.wait_active(&["alone-jvb-0"]).await;
+    kit.wait_for_phase("alone", Phase::Ready).await;
+    tokio::time::sleep(3 * MINUTE).await;
+
     kit.clear_requests();
     tokio::time::sleep(2 * MINUTE).await;
-    let mut writes = kit.writes_by("one");
-    writes.retain(|write| write.ends_with("/pods") || write.contains("/secrets"));
-    assert_eq!(writes, Vec::<String>::new());
+    assert_eq!(kit.writes_by("one"), Vec::<String>::new());
 }
 
 #[tokio::test(start_paused = true)]

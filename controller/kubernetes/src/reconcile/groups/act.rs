@@ -6,14 +6,14 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use controller_api::{GroupKind, JITSI_LABEL, MANAGER, SERVES, SHARD_LABEL, STATE_LABEL};
+use controller_api::{ExposureType, GroupKind, JITSI_LABEL, MANAGER, SERVES, SHARD_LABEL};
 use controller_objects::{
     build::{self, InstanceSettings},
     resources::disk,
 };
 use controller_plan::{
     Note,
-    bridges::{Action, BridgeDrainState, NODE_DRAIN_BLOCKED},
+    bridges::{Action, BridgeDrainState},
 };
 use controller_rest::audit::Entry;
 use k8s_openapi::api::core::v1::Pod;
@@ -25,25 +25,25 @@ use serde_json::{Value, json};
 
 use super::{
     bridges,
-    context::GroupContext,
+    state::GroupsState,
     create::{create, lacks_default_disk_space},
-    group::{Group, GroupPlan, Member},
+    group::{Group, GroupPlan},
     pod_state,
 };
 use crate::{
     apply::{self, patching, read, write},
     audit,
-    kube_client::pass,
-    observe::{PodView, placement::has_no_other_node},
-    reconcile::Error,
+    observe::PodView,
+    reconcile::{Context, Error},
 };
 
 /// Executor of one group's plan.
 struct PlanExecutor<'a> {
-    ctx: &'a GroupContext<'a>,
-    group: &'a Group<'a>,
+    context: &'a Context,
+    observed: &'a GroupsState,
+    group: &'a Group,
     api: Api<Pod>,
-    members: BTreeMap<String, &'a Member<'a>>,
+    pods: BTreeMap<String, &'a Pod>,
     /// New resourceVersions of the pods that were patched during this reconcile.
     versions: BTreeMap<String, String>,
     notes: Vec<Note>,
@@ -53,28 +53,22 @@ struct PlanExecutor<'a> {
 ///
 /// # Errors
 /// Returns the first error. Actions that do not depend on the failed action are still executed.
-pub(super) async fn execute(
-    ctx: &GroupContext<'_>,
-    group: &Group<'_>,
-    group_plan: &GroupPlan<'_>,
-) -> Result<(), Error> {
-    let namespace = ctx.shard.namespace().unwrap_or_default();
+pub(super) async fn execute(context: &Context, observed: &GroupsState, group_plan: &GroupPlan) -> Result<(), Error> {
+    let group = &group_plan.group;
     let mut executor = PlanExecutor {
-        ctx,
+        context,
+        observed,
         group,
-        api: Api::namespaced(ctx.context.client.clone(), &namespace),
-        members: group_plan.members.iter().map(|member| (member.bridge.name.clone(), member)).collect(),
+        api: Api::namespaced(context.client.clone(), &observed.model.namespace),
+        pods: observed.pods_of(group.kind).map(|pod| (pod.name_any(), pod)).collect(),
         versions: BTreeMap::new(),
         notes: group_plan.notes.clone(),
     };
-
-    if !group_plan.plan.actions.is_empty() {
-        pass::restart_if_cached().await;
-    }
+    context.state.store_ongoing_reasons(observed.uid(), group.kind, &group_plan.plan.lasting);
 
     // Such a pod counts as outdated. Its replacement may be created only in a later reconcile.
-    if group_plan.members.iter().any(|member| lacks_default_disk_space(member.pod)) {
-        ctx.context.fleet.record_disk_shortage(ctx.now);
+    if observed.pods_of(group.kind).any(lacks_default_disk_space) {
+        context.state.record_disk_shortage(observed.now);
     }
 
     let mut first_error: Option<Error> = None;
@@ -95,20 +89,15 @@ pub(super) async fn execute(
     }
 
     let entries = audit_entries(group_plan, &skipped);
-    audit::record(ctx.context.audit_handles(), ctx.shard, group.kind, ctx.now, &entries).await;
+    audit::record(context.audit_handles(), &observed.shard, group.kind, observed.now, &entries).await;
 
     let deleted = group_plan.plan.actions.iter().filter(|action| matches!(action, Action::Delete { .. }));
     skipped.extend(deleted.filter_map(|action| action.name().map(str::to_owned)));
 
-    let fleet = &ctx.context.fleet;
-    let is_blocked = group_plan.plan.lasting.iter().any(|note| note.reason == NODE_DRAIN_BLOCKED)
-        || ctx.refusal(group.kind).is_some();
-    // Without another node, the drain cannot finish, and an eviction would only keep people from meeting.
-    let should_wait = !is_blocked || has_no_other_node(ctx.pods);
-    let is_replaceable = group.scaling.launch && should_wait && !fleet.nodes.is_forbidden(ctx.now);
-
     for member in group_plan.members.iter().filter(|member| !skipped.contains(&member.bridge.name)) {
-        if let Err(error) = executor.publish_state(member, is_replaceable).await {
+        if let Some(metadata) = &member.metadata
+            && let Err(error) = executor.patch(&member.bridge.name, &member.bridge.uid, metadata.clone()).await
+        {
             if is_leadership_lost(&error) {
                 return Err(error);
             }
@@ -117,13 +106,13 @@ pub(super) async fn execute(
     }
 
     let notes = std::mem::take(&mut executor.notes);
-    ctx.context.events.publish(&ctx.shard.object_ref(&()), &notes).await;
+    context.events.publish(&observed.shard.object_ref(&()), &notes).await;
     first_error.map_or(Ok(()), Err)
 }
 
 /// Returns the audit entries of one reconcile: a change of the desired count, and the instances that were created,
 /// retired and deleted.
-fn audit_entries(group_plan: &GroupPlan<'_>, skipped: &BTreeSet<String>) -> Vec<Entry> {
+fn audit_entries(group_plan: &GroupPlan, skipped: &BTreeSet<String>) -> Vec<Entry> {
     let mut created = Vec::new();
     let mut retired = Vec::new();
     let mut ended = Vec::new();
@@ -168,34 +157,32 @@ fn jicofo_addresses(pods: &[Pod], shard: &str, serves: &str) -> Vec<String> {
 /// Requests that all participants be moved off the bridge. The request goes to the Jicofo of every shard that uses
 /// the bridge. A failure is harmless: the drain then lasts until the participants leave or the drain deadline
 /// passes.
-pub(super) async fn move_participants(ctx: &GroupContext<'_>, pod: &Pod) -> Result<(), Error> {
-    pass::restart_if_cached().await;
-
+pub(super) async fn move_participants(context: &Context, observed: &GroupsState, pod: &Pod) -> Result<(), Error> {
     let name = &pod.name_any();
     // The bridge has the same address in the brewery (the MUC in which Jicofo discovers bridges) on every XMPP server
     // that it connects to, so one address works for every Jicofo.
-    let address = build::brewery_address(ctx.model, name);
+    let address = build::brewery_address(&observed.model, name);
     let serves = PodView(pod).annotation(SERVES);
-    let ips = match (serves, &ctx.model.jitsi) {
+    let ips = match (serves, &observed.model.jitsi) {
         (Some(serves), Some(jitsi)) => {
             let selector = format!("{JITSI_LABEL}={jitsi},app.kubernetes.io/component=jicofo");
             let params = ListParams::default().labels(&selector);
-            let api = Api::namespaced(ctx.context.client.clone(), &pod.namespace().unwrap_or_default());
+            let api = Api::namespaced(context.client.clone(), &pod.namespace().unwrap_or_default());
             let pods: Vec<Pod> = read("list the Jicofo pods", api.list(&params)).await?.items;
-            jicofo_addresses(&pods, &ctx.model.name, serves)
+            jicofo_addresses(&pods, &observed.model.name, serves)
         }
-        _ => jicofo_addresses(ctx.pods, &ctx.model.name, ""),
+        _ => jicofo_addresses(&observed.pods, &observed.model.name, ""),
     };
 
     for ip in ips {
-        let request = ctx.context.media.move_all(&ip, &address);
+        let request = context.pod_client.move_all(&ip, &address);
         let what = format!("move participants off {name}");
-        match apply::command_pod(&ctx.context.leadership, &what, request).await? {
+        match apply::command_pod(&context.leadership, &what, request).await? {
             Ok(number) => tracing::info!(pod = name, number, "moving participants off the bridge"),
             Err(why) => {
                 let note =
                     Note::warning("MoveFailed", format!("Jicofo failed to move the participants off {name}: {why}."));
-                ctx.context.events.publish(&ctx.shard.object_ref(&()), &[note]).await;
+                context.events.publish(&observed.shard.object_ref(&()), &[note]).await;
             }
         }
     }
@@ -208,7 +195,7 @@ fn is_leadership_lost(error: &Error) -> bool {
 
 impl PlanExecutor<'_> {
     async fn act(&mut self, action: &Action) -> Result<(), Error> {
-        let pod_client = &*self.ctx.context.media;
+        let pod_client = &*self.context.pod_client;
         let is_jigasi = self.group.kind == GroupKind::Jigasi;
 
         match action {
@@ -250,8 +237,8 @@ impl PlanExecutor<'_> {
                 let ip = self.address(name)?;
                 self.send_command(name, "shutdown", pod_client.shutdown(&ip)).await
             }
-            Action::Move { name } => match self.members.get(name) {
-                Some(member) => move_participants(self.ctx, member.pod).await,
+            Action::Move { name } => match self.pods.get(name) {
+                Some(pod) => move_participants(self.context, self.observed, pod).await,
                 None => Ok(()),
             },
             Action::Delete { name, uid, grace } => self.delete(name, uid, *grace).await,
@@ -263,8 +250,8 @@ impl PlanExecutor<'_> {
     }
 
     fn address(&self, name: &str) -> Result<String, Error> {
-        let ip = self.members.get(name).and_then(|member| PodView(member.pod).running_address()).map(str::to_owned);
-        ip.ok_or_else(|| Error::Untold { pod: name.to_owned(), why: "the pod has no IP address".to_owned() })
+        let ip = self.pods.get(name).and_then(|pod| PodView(pod).running_address()).map(str::to_owned);
+        ip.ok_or_else(|| Error::PodCommand { pod: name.to_owned(), why: "the pod has no IP address".to_owned() })
     }
 
     /// Sends a command to a pod, and marks the pod's cached report as stale.
@@ -274,36 +261,35 @@ impl PlanExecutor<'_> {
         what: &str,
         request: impl Future<Output = Result<(), String>>,
     ) -> Result<(), Error> {
-        if let Some(member) = self.members.get(name) {
-            let shard = self.ctx.shard.metadata.uid.as_deref().unwrap_or_default();
-            self.ctx.context.fleet.invalidate_report(shard, self.group.kind, &member.bridge.uid);
+        if let Some(uid) = self.pods.get(name).and_then(|pod| pod.uid()) {
+            self.context.state.invalidate_report(self.observed.uid(), self.group.kind, &uid);
         }
 
         tracing::info!(pod = name, what, "sending command to pod");
         let what = format!("send {what} command to {name}");
-        let response = apply::command_pod(&self.ctx.context.leadership, &what, request).await?;
-        response.map_err(|why| Error::Untold { pod: name.to_owned(), why })
+        let response = apply::command_pod(&self.context.leadership, &what, request).await?;
+        response.map_err(|why| Error::PodCommand { pod: name.to_owned(), why })
     }
 
     async fn create(&mut self, mut settings: InstanceSettings) -> Result<(), Error> {
-        let ctx = self.ctx;
-        let settled = self.ctx.env_current;
+        let (context, observed) = (self.context, self.observed);
+        let settled = self.observed.env_current;
         let mut port_lock = None;
-        let pod = match (self.group.kind, &ctx.model.gateways) {
-            (GroupKind::Jigasi, Some(gateways)) => build::jigasi_pod(ctx.model, gateways, &settings, settled),
+        let pod = match (self.group.kind, &observed.model.gateways) {
+            (GroupKind::Jigasi, Some(gateways)) => build::jigasi_pod(&observed.model, gateways, &settings, settled),
             (GroupKind::Jigasi, None) => return Ok(()),
             _ => {
-                port_lock = bridges::prepare(ctx, &mut settings).await?;
-                build::bridge(ctx.model, &settings, settled)
+                port_lock = bridges::prepare(context, observed, &mut settings).await?;
+                build::bridge(&observed.model, &settings, settled)
             }
         };
 
-        let mut pod = build::passwords::read_from_copy(pod, ctx.model, ctx.passwords);
-        if ctx.context.fleet.has_disk_shortage(ctx.now) {
+        let mut pod = build::passwords::read_from_copy(pod, &observed.model, observed.passwords.as_ref());
+        if context.state.has_disk_shortage(observed.now) {
             disk::remove_default_request(&mut pod);
         }
 
-        let created = match create(ctx, MANAGER, pod).await {
+        let created = match create(context, MANAGER, pod).await {
             Ok(created) => created,
             // Another replica created the pod, or an earlier attempt succeeded and its response was lost.
             Err(error) if error.is_already_exists() => return Ok(()),
@@ -313,35 +299,14 @@ impl PlanExecutor<'_> {
 
         let reason = if self.group.kind == GroupKind::Jvb { "BridgeCreated" } else { "GatewayCreated" };
         self.notes.push(Note::normal(reason, format!("Created pod {}.", settings.name)));
-        if self.group.kind == GroupKind::Jvb {
-            bridges::transfer_service_to_pod(ctx, &created).await?;
+        if self.group.kind == GroupKind::Jvb && observed.model.bridges.exposure == ExposureType::NodePort {
+            bridges::transfer_service_to_pod(&created).send(&context.client, &context.leadership).await?;
         }
         Ok(())
     }
 
     async fn store_drain_state(&mut self, name: &str, uid: &str, memory: &BridgeDrainState) -> Result<(), Error> {
         self.patch(name, uid, json!({"annotations": pod_state::drain_annotations(memory)})).await
-    }
-
-    async fn publish_state(&mut self, member: &Member<'_>, is_replaceable: bool) -> Result<(), Error> {
-        let Member { pod, bridge, state, participants, polled_report } = member;
-        let protected = pod_state::is_protected(bridge, *state, *participants, is_replaceable);
-        let user_annotations = self.group.user_annotations;
-        let Some(metadata) =
-            pod_state::metadata_patch(pod, protected, *state, *participants, user_annotations, polled_report.as_ref())
-        else {
-            return Ok(());
-        };
-
-        // The state label also depends on other objects, such as the pod's node, and the patch's preconditions do not
-        // cover those. A change of the label must therefore be based on fresh reads, not on the watch cache.
-        if metadata["labels"].get(STATE_LABEL).is_some() {
-            pass::restart_if_cached().await;
-        }
-
-        let name = bridge.name.clone();
-        let uid = bridge.uid.clone();
-        self.patch(&name, &uid, metadata).await
     }
 
     /// Patches a pod's metadata. The patch fails if the pod's UID or resourceVersion has changed since this reconcile
@@ -353,17 +318,14 @@ impl PlanExecutor<'_> {
         let params = patching(MANAGER);
         let patch = Patch::Merge(json!({"metadata": metadata}));
         let patched = self.api.patch(name, &params, &patch);
-        match apply::write_report(&self.ctx.context.leadership, &format!("patch Pod {name}"), patched).await {
-            Ok(pod) => {
-                self.versions.extend(pod.resource_version().map(|version| (name.to_owned(), version)));
-                Ok(())
-            }
-            Err(error) => Err(error.into()),
-        }
+        let pod = write(&self.context.leadership, &format!("patch Pod {name}"), patched).await?;
+
+        self.versions.extend(pod.resource_version().map(|version| (name.to_owned(), version)));
+        Ok(())
     }
 
     fn version(&self, name: &str) -> Option<String> {
-        self.versions.get(name).cloned().or_else(|| self.members.get(name)?.pod.resource_version())
+        self.versions.get(name).cloned().or_else(|| self.pods.get(name)?.resource_version())
     }
 
     async fn delete(&self, name: &str, uid: &str, grace: u32) -> Result<(), Error> {
@@ -374,7 +336,7 @@ impl PlanExecutor<'_> {
         };
 
         let deleted = self.api.delete(name, &params);
-        match write(&self.ctx.context.leadership, &format!("delete Pod {name}"), deleted).await {
+        match write(&self.context.leadership, &format!("delete Pod {name}"), deleted).await {
             Ok(_) => {
                 tracing::info!(pod = name, "deleted pod");
                 Ok(())

@@ -14,59 +14,72 @@ use controller_objects::build::{
 use k8s_openapi::api::core::v1::{Pod, Service};
 use kube::{
     Api, ResourceExt,
-    api::{DeleteParams, ListParams, Patch, PatchParams, Preconditions},
+    api::{ApiResource, ListParams, Patch, PatchParams},
 };
 use serde_json::json;
 use tokio::sync::MutexGuard;
 
-use super::{context::GroupContext, status};
+use super::{state::GroupsState, status};
 use crate::{
-    apply::{self, LiveObjects, read, write},
-    kube_client::pass,
+    apply::{LiveObjects, Target, Write, read, write},
+    kube_client::reader::Reader,
     reconcile::{Context, Error},
 };
 
 /// Returns the label key and value that select all bridges behind one load balancer. The value is the name of the
 /// Jitsi, or of the shard if the shard is standalone.
-fn scope<'a>(ctx: &'a GroupContext<'_>) -> (&'static str, &'a str) {
-    match &ctx.model.jitsi {
+fn scope(observed: &GroupsState) -> (&'static str, &str) {
+    match &observed.model.jitsi {
         Some(jitsi) => (JITSI_LABEL, jitsi),
-        None => (SHARD_LABEL, &ctx.model.name),
+        None => (SHARD_LABEL, &observed.model.name),
     }
 }
 
-fn services(context: &Context, namespace: &str) -> Api<Service> {
-    Api::namespaced(context.client.clone(), namespace)
+/// What is known about the Service in front of the bridges.
+#[derive(Default)]
+pub(super) struct Balancer {
+    /// The public address of the bridges or their media routers.
+    pub(super) address: BalancerAddress,
+    /// What the group waits for before it has an address.
+    pub(super) awaits: Option<String>,
+    /// The ports of existing bridges that the Service lacks, because it was deleted and recreated.
+    pub(super) missing_ports: BTreeSet<i32>,
 }
 
-/// Returns the public address of the bridges or their media routers. The inner `Err` describes what the group is
-/// waiting for.
-///
 /// # Errors
 /// Fails if a request to the API server fails.
-pub(super) async fn address(ctx: &GroupContext<'_>) -> Result<Result<BalancerAddress, String>, Error> {
-    let routed = ctx.model.bridges.exposure == ExposureType::Router;
-    if !routed && ctx.model.bridges.exposure != ExposureType::LoadBalancer {
-        return Ok(Ok(BalancerAddress::default()));
+pub(super) async fn observe(reader: &Reader, observed: &GroupsState) -> Result<Balancer, Error> {
+    let routed = observed.model.bridges.exposure == ExposureType::Router;
+    if !routed && observed.model.bridges.exposure != ExposureType::LoadBalancer {
+        return Ok(Balancer::default());
     }
 
-    let name = if routed { build::name(scope(ctx).1, Component::Media) } else { balancer_name(scope(ctx).1) };
-    let found = read("get a Service", pass::get(&services(ctx.context, &ctx.model.namespace), &name)).await?;
-    let Some(service) = found else { return Ok(Err(format!("Service {name} to be created"))) };
+    let name = if routed { build::name(scope(observed).1, Component::Media) } else { balancer_name(scope(observed).1) };
+    let Some(service) = reader.get(&reader.api::<Service>(&observed.model.namespace), &name).await? else {
+        return Ok(Balancer { awaits: Some(format!("Service {name} to be created")), ..Balancer::default() });
+    };
 
-    // If the Service was deleted and recreated, it lacks the ports of the existing bridges.
-    let own: BTreeSet<i32> = ctx.pods_of(GroupKind::Jvb).filter_map(balanced_port).collect();
-    if !routed && !own.is_subset(&ports(&service)) {
-        let _guard = ctx.context.fleet.lock_ports().await;
-        open_ports(ctx, &name, &own).await?;
+    let mut balancer = Balancer::default();
+    if !routed {
+        let own: BTreeSet<i32> = observed.pods_of(GroupKind::Jvb).filter_map(balanced_port).collect();
+        balancer.missing_ports = &own - &ports(&service);
     }
+    match address(observed, &service).await {
+        Ok(address) => balancer.address = address,
+        Err(what) => balancer.awaits = Some(what),
+    }
+    Ok(balancer)
+}
 
-    if !ctx.model.bridges.advertise.is_empty() || ctx.model.media.node_port {
-        return Ok(Ok(BalancerAddress::default()));
+/// Returns the address that the bridges advertise, or else what they wait for.
+async fn address(observed: &GroupsState, service: &Service) -> Result<BalancerAddress, String> {
+    let name = service.name_any();
+    if !observed.model.bridges.advertise.is_empty() || observed.model.media.node_port {
+        return Ok(BalancerAddress::default());
     }
-    let ingress_hosts = ingress_hosts(&service);
+    let ingress_hosts = ingress_hosts(service);
     if ingress_hosts.is_empty() {
-        return Ok(Err(format!("an address for Service {name}, from your cluster's load balancer")));
+        return Err(format!("an address for Service {name}, from your cluster's load balancer"));
     }
 
     let mut addresses = BTreeSet::new();
@@ -78,10 +91,10 @@ pub(super) async fn address(ctx: &GroupContext<'_>) -> Result<Result<BalancerAdd
         }
     }
     if addresses.is_empty() {
-        return Ok(Err(format!("DNS to resolve {}, the host name of Service {name}", ingress_hosts.join(", "))));
+        return Err(format!("DNS to resolve {}, the host name of Service {name}", ingress_hosts.join(", ")));
     }
 
-    Ok(Ok(BalancerAddress { said: ingress_hosts, addresses: addresses.into_iter().collect() }))
+    Ok(BalancerAddress { said: ingress_hosts, addresses: addresses.into_iter().collect() })
 }
 
 /// Returns the IP address or host name of each ingress point in the Service's status, sorted.
@@ -104,14 +117,23 @@ fn ports(service: &Service) -> BTreeSet<i32> {
 ///
 /// # Errors
 /// Fails if the bridges cannot be listed or the Service cannot be updated.
-pub(super) async fn allocate_port<'a>(ctx: &GroupContext<'a>) -> Result<(MutexGuard<'a, ()>, i32), Error> {
-    let guard = ctx.context.fleet.lock_ports().await;
-    let (label, scope) = scope(ctx);
-    let taken = ports_in_use(ctx.context, &ctx.model.namespace, &format!("{label}={scope}")).await?;
-    let port = lowest_free_port(ctx.model.bridges.port, &taken);
+pub(super) async fn allocate_port<'a>(context: &'a Context, observed: &GroupsState) -> Result<(MutexGuard<'a, ()>, i32), Error> {
+    let guard = context.state.lock_ports().await;
+    let (label, scope) = scope(observed);
+    let taken = ports_in_use(context, &observed.model.namespace, &format!("{label}={scope}")).await?;
+    let port = lowest_free_port(observed.model.bridges.port, &taken);
 
-    open_ports(ctx, &balancer_name(scope), &BTreeSet::from([port])).await?;
+    open_ports(context, observed, &BTreeSet::from([port])).await?;
     Ok((guard, port))
+}
+
+pub(super) async fn restore_ports(context: &Context, observed: &GroupsState, missing: &BTreeSet<i32>) -> Result<(), Error> {
+    if missing.is_empty() {
+        return Ok(());
+    }
+
+    let _guard = context.state.lock_ports().await;
+    open_ports(context, observed, missing).await
 }
 
 /// Returns the lowest free port that is at least `first`.
@@ -129,8 +151,9 @@ async fn ports_in_use(context: &Context, namespace: &str, selector: &str) -> Res
 
 /// Adds ports to the Service. The caller must hold the port lock, or concurrent updates would overwrite each other's
 /// ports.
-async fn open_ports(ctx: &GroupContext<'_>, name: &str, more: &BTreeSet<i32>) -> Result<(), Error> {
-    let api = services(ctx.context, &ctx.model.namespace);
+async fn open_ports(context: &Context, observed: &GroupsState, more: &BTreeSet<i32>) -> Result<(), Error> {
+    let name = &balancer_name(scope(observed).1);
+    let api: Api<Service> = Api::namespaced(context.client.clone(), &observed.model.namespace);
     let service = read("get a Service", api.get(name)).await?;
     let all: Vec<_> = ports(&service).union(more).map(|port| balancer_port(*port)).collect();
 
@@ -145,45 +168,23 @@ async fn open_ports(ctx: &GroupContext<'_>, name: &str, more: &BTreeSet<i32>) ->
 
     let params = PatchParams::apply(status::MANAGER).force();
     let patch = Patch::Apply(&document);
-    write(&ctx.context.leadership, &format!("open ports of Service {name}"), api.patch(name, &params, &patch)).await?;
+    write(&context.leadership, &format!("open ports of Service {name}"), api.patch(name, &params, &patch)).await?;
     Ok(())
 }
 
-/// Deletes the load balancer Service of a Jitsi or shard once it is no longer desired and no bridge uses it. `selector`
-/// selects that resource's pods.
-///
-/// # Errors
-/// Fails if a request to the API server fails.
-pub(in crate::reconcile) async fn delete_if_unused(
-    context: &Context,
+/// Deletes the load balancer Service of a Jitsi or shard once it is no longer desired and none of its `pods` uses it.
+pub(in crate::reconcile) fn delete_if_unused(
     live: &LiveObjects,
     desired: &[&Object],
-    (namespace, owner_name, selector): (&str, &str, &str),
-) -> Result<(), apply::Error> {
+    owner_name: &str,
+    pods: &[Pod],
+) -> Option<Write> {
     let name = balancer_name(owner_name);
-    let wanted = desired.iter().any(|object| object.kind() == "Service" && object.name() == name);
-    if wanted {
-        return Ok(());
-    }
+    let service = live.get("Service", &name)?;
 
-    let Some(service) = live.get("Service", &name) else { return Ok(()) };
-
-    match ports_in_use(context, namespace, selector).await {
-        Ok(ports) if ports.is_empty() => {}
-        Err(Error::Apply(error)) => return Err(error),
-        _ => return Ok(()),
-    }
-
-    let params = DeleteParams {
-        preconditions: Some(Preconditions { uid: service.uid(), resource_version: None }),
-        ..DeleteParams::background()
-    };
-    let api = services(context, namespace);
-    let what = format!("delete Service {name}");
-    match write(&context.leadership, &what, api.delete(&name, &params)).await {
-        Err(error) if !error.is_not_found() => Err(error),
-        _ => Ok(()),
-    }
+    let is_desired = desired.iter().any(|object| object.kind() == "Service" && object.name() == name);
+    let is_unused = !is_desired && pods.iter().all(|pod| balanced_port(pod).is_none());
+    is_unused.then(|| Write::delete(Target::new(ApiResource::erase::<Service>(&()), &service.metadata), service.uid()))
 }
 
 #[cfg(test)]

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use controller_api::{ExposureType, GroupKind, JITSI_LABEL, JitsiShard, MANAGER, SHARD_LABEL};
 use controller_objects::{
-    build::{self, BalancerAddress, Component, InstanceSettings},
+    build::{self, Component, InstanceSettings},
     checks::scaling::{bridge_measure, bridge_step},
     model::Strategy,
 };
@@ -12,22 +12,22 @@ use controller_plan::bridges::Rules;
 use k8s_openapi::api::core::v1::{Pod, Service};
 use kube::{
     Api, ResourceExt,
-    api::{DeleteParams, Patch, Preconditions},
+    api::ApiResource,
     core::PartialObjectMeta,
 };
 use serde_json::json;
 use tokio::sync::MutexGuard;
 
 use super::{
-    balancer,
-    context::GroupContext,
+    balancer::{self, Balancer},
+    state::GroupsState,
     group::{Group, scaled_to_zero},
 };
 use crate::{
-    apply::{self, creating, ownership, patching, read, write},
-    kube_client::pass,
+    apply::{self, Target, Write, creating, ownership, read, write},
+    kube_client::reader::Reader,
     observe::PodView,
-    reconcile::Error,
+    reconcile::{Context, Error, step::Step},
 };
 
 /// Maximum time from the shutdown request until the bridge's pod is deleted. It covers the minute in which Jicofo moves
@@ -40,21 +40,18 @@ pub(super) const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(300);
 ///
 /// # Errors
 /// Fails if a request to the API server fails.
-pub(super) async fn group<'a>(ctx: &GroupContext<'a>) -> Result<Option<Group<'a>>, Error> {
-    let bridges = &ctx.model.bridges;
+pub(super) async fn group(reader: &Reader, observed: &GroupsState) -> Result<Option<Group>, Error> {
+    let bridges = &observed.model.bridges;
     let is_daemon_set = matches!(bridges.strategy, Strategy::Daemonset);
-    if is_daemon_set && ctx.pods_of(GroupKind::Jvb).next().is_none() {
+    if is_daemon_set && observed.pods_of(GroupKind::Jvb).next().is_none() {
         return Ok(None);
     }
 
     let scaling = if is_daemon_set { scaled_to_zero(&bridges.group) } else { bridges.group.clone() };
-    let (balancer, awaits) = match balancer::address(ctx).await? {
-        Ok(balancer) => (balancer, None),
-        Err(what) => (BalancerAddress::default(), Some(what)),
-    };
+    let Balancer { address: balancer, awaits, missing_ports } = balancer::observe(reader, observed).await?;
 
     let rules = Rules {
-        prefix: build::name(&ctx.model.name, Component::Jvb),
+        prefix: build::name(&observed.model.name, Component::Jvb),
         desired: scaling.options.min,
         max: scaling.options.max,
         launch: scaling.launch,
@@ -64,63 +61,60 @@ pub(super) async fn group<'a>(ctx: &GroupContext<'a>) -> Result<Option<Group<'a>
         move_endpoints: bridges.move_endpoints,
         ports: (bridges.exposure == ExposureType::HostPort).then(|| bridges.ports()),
         awaits,
-        protect_until: ctx.protect_until(&scaling),
+        protect_until: observed.protect_until(&scaling),
     };
 
     Ok(Some(Group {
         kind: GroupKind::Jvb,
         scaling,
-        step: bridge_step(&ctx.shard.spec),
-        measure: bridge_measure(&ctx.shard.spec, build::packet_capacity(bridges)),
-        user_annotations: &bridges.pod.annotations,
-        revision: build::bridge_revision(ctx.model),
-        serves: served_shards(ctx).await?,
+        step: bridge_step(&observed.shard.spec),
+        measure: bridge_measure(&observed.shard.spec, build::packet_capacity(bridges)),
+        user_annotations: bridges.pod.annotations.clone(),
+        revision: build::bridge_revision(&observed.model),
+        serves: served_shards(reader, observed).await?,
         balancer,
+        missing_ports,
         rules,
     }))
 }
 
 /// Returns the names of the Jitsi's other shards if bridges are shared between shards.
-async fn served_shards(ctx: &GroupContext<'_>) -> Result<Vec<String>, Error> {
-    let (true, Some(jitsi)) = (ctx.model.bridges.shared, &ctx.model.jitsi) else { return Ok(Vec::new()) };
+async fn served_shards(reader: &Reader, observed: &GroupsState) -> Result<Vec<String>, Error> {
+    let (true, Some(jitsi)) = (observed.model.bridges.shared, &observed.model.jitsi) else { return Ok(Vec::new()) };
 
     // List metadata only: just the names matter, and this also works for shards with a malformed spec.
-    let api: Api<PartialObjectMeta<JitsiShard>> = Api::namespaced(ctx.context.client.clone(), &ctx.model.namespace);
-    let selector = format!("{JITSI_LABEL}={jitsi}");
-    let all = read("list the shards of the Jitsi", pass::list(&api, &selector)).await?;
+    let api = reader.api::<PartialObjectMeta<JitsiShard>>(&observed.model.namespace);
+    let all = reader.list(&api, &format!("{JITSI_LABEL}={jitsi}")).await?;
 
     let others = all.iter().filter(|shard| shard.metadata.deletion_timestamp.is_none());
-    let mut names: Vec<_> = others.map(ResourceExt::name_any).filter(|name| *name != ctx.model.name).collect();
+    let mut names: Vec<_> = others.map(ResourceExt::name_any).filter(|name| *name != observed.model.name).collect();
     names.sort();
     Ok(names)
-}
-
-fn services(ctx: &GroupContext<'_>) -> Api<Service> {
-    Api::namespaced(ctx.context.client.clone(), &ctx.model.namespace)
 }
 
 /// Allocates the Service port that a bridge needs before its pod is created. Hold the returned guard until the pod
 /// exists.
 pub(super) async fn prepare<'a>(
-    ctx: &GroupContext<'a>,
+    context: &'a Context,
+    observed: &GroupsState,
     settings: &mut InstanceSettings,
 ) -> Result<Option<MutexGuard<'a, ()>>, Error> {
-    match ctx.model.bridges.exposure {
+    match observed.model.bridges.exposure {
         ExposureType::HostPort | ExposureType::PodIp | ExposureType::Router => return Ok(None),
         ExposureType::LoadBalancer => {
-            let (guard, port) = balancer::allocate_port(ctx).await?;
+            let (guard, port) = balancer::allocate_port(context, observed).await?;
             settings.port = Some(port);
             return Ok(Some(guard));
         }
         ExposureType::NodePort => {}
     }
 
-    let desired = build::bridge_service(ctx.model, &settings.name);
+    let desired = build::bridge_service(&observed.model, &settings.name);
     let params = creating(MANAGER);
-    let api = services(ctx);
+    let api: Api<Service> = Api::namespaced(context.client.clone(), &observed.model.namespace);
     let what = format!("create Service {}", settings.name);
 
-    let service = match write(&ctx.context.leadership, &what, api.create(&params, &desired)).await {
+    let service = match write(&context.leadership, &what, api.create(&params, &desired)).await {
         Ok(service) => service,
         // The Service was left by a controller that crashed before creating the pod, or belongs to a terminating pod
         // with the same name. In the second case the garbage collector deletes it, and the next reconcile creates a new
@@ -131,7 +125,7 @@ pub(super) async fn prepare<'a>(
                 return Err(apply::Error::Foreign(what).into());
             }
             if !is_unowned(&found) {
-                return Err(Error::Untold {
+                return Err(Error::PodCommand {
                     pod: settings.name.clone(),
                     why: "its Service still belongs to an earlier pod".to_owned(),
                 });
@@ -143,7 +137,7 @@ pub(super) async fn prepare<'a>(
 
     settings.port = port(&service);
     if settings.port.is_none() {
-        return Err(Error::Untold { pod: settings.name.clone(), why: "its Service has no port".to_owned() });
+        return Err(Error::PodCommand { pod: settings.name.clone(), why: "its Service has no port".to_owned() });
     }
     Ok(None)
 }
@@ -159,78 +153,55 @@ fn is_unowned(service: &Service) -> bool {
 }
 
 /// Makes the pod the owner of its Service, so that the Service is deleted with the pod.
-pub(super) async fn transfer_service_to_pod(ctx: &GroupContext<'_>, pod: &Pod) -> Result<(), Error> {
-    if ctx.model.bridges.exposure != ExposureType::NodePort {
-        return Ok(());
-    }
-
-    let name = pod.name_any();
-    let uid = pod.uid().unwrap_or_default();
-    let owner = json!([{"apiVersion": "v1", "kind": "Pod", "name": name, "uid": uid, "controller": true}]);
-    let params = patching(MANAGER);
-    let patch = Patch::Merge(json!({"metadata": {"ownerReferences": owner}}));
-
-    let api = services(ctx);
-    write(&ctx.context.leadership, &format!("patch Service {name}"), api.patch(&name, &params, &patch)).await?;
-    Ok(())
+pub(super) fn transfer_service_to_pod(pod: &Pod) -> Write {
+    let owner = json!([{"apiVersion": "v1", "kind": "Pod", "name": pod.name_any(), "uid": pod.uid(), "controller": true}]);
+    let service = Target::new(ApiResource::erase::<Service>(&()), &pod.metadata);
+    Write::merge("patch", service, json!({"metadata": {"ownerReferences": owner}}))
 }
 
-/// Repairs the per-bridge Services. Orphans that a controller crash left behind are attached to their pod or deleted,
-/// and Services that were deleted by hand are recreated.
-pub(super) async fn repair_services(ctx: &GroupContext<'_>) -> Result<(), Error> {
-    if ctx.model.bridges.exposure != ExposureType::NodePort {
-        return Ok(());
+/// Lists the bridges' own Services, if their exposure needs them.
+pub(super) async fn own_services(reader: &Reader, observed: &GroupsState) -> Result<Option<Vec<Service>>, Error> {
+    if observed.model.bridges.exposure != ExposureType::NodePort {
+        return Ok(None);
     }
 
     let selector =
-        format!("{SHARD_LABEL}={},app.kubernetes.io/component=jvb,{}", ctx.model.name, build::controller_selector());
-    let api = services(ctx);
-    let found = read("list Services", pass::list(&api, &selector)).await?;
+        format!("{SHARD_LABEL}={},app.kubernetes.io/component=jvb,{}", observed.model.name, build::controller_selector());
+    Ok(Some(reader.list(&reader.api(&observed.model.namespace), &selector).await?))
+}
 
+/// Repairs the per-bridge Services. Orphans that a controller crash left behind are attached to their pod or deleted,
+/// unless one of the `new_pods` takes them. Services that were deleted by hand are recreated.
+pub(super) fn repair_services(observed: &GroupsState, found: &[Service], new_pods: &[&str]) -> Step {
+    let mut writes = Vec::new();
     for service in found.iter().filter(|service| is_unowned(service)) {
         let name = service.name_any();
-        if !ownership::is_pod_name(&name, &ctx.model.name, GroupKind::Jvb) {
+        if !ownership::is_pod_name(&name, &observed.model.name, GroupKind::Jvb) || new_pods.contains(&name.as_str()) {
             continue;
         }
 
         // A Service that was restored from a backup can have a different node port from the one that its bridge
         // advertises. Such a Service is deleted, and the next reconcile creates it with the advertised port.
         let has_its_port =
-            |pod: &Pod| build::advertised_port(&ctx.model.bridges, pod).is_none_or(|own| Some(own) == port(service));
-        match ctx.pods_of(GroupKind::Jvb).find(|pod| pod.name_any() == name && has_its_port(pod)) {
-            Some(pod) => transfer_service_to_pod(ctx, pod).await?,
-            None => {
-                let params = DeleteParams {
-                    preconditions: Some(Preconditions { uid: service.uid(), resource_version: None }),
-                    ..DeleteParams::background()
-                };
-                write(&ctx.context.leadership, &format!("delete Service {name}"), api.delete(&name, &params)).await?;
-            }
-        }
+            |pod: &Pod| build::advertised_port(&observed.model.bridges, pod).is_none_or(|own| Some(own) == port(service));
+        writes.push(match observed.pods_of(GroupKind::Jvb).find(|pod| pod.name_any() == name && has_its_port(pod)) {
+            Some(pod) => transfer_service_to_pod(pod),
+            None => Write::delete(Target::of(service), service.uid()),
+        });
     }
 
-    for pod in ctx.pods_of(GroupKind::Jvb).filter(|pod| !PodView(pod).is_deleting()) {
+    for pod in observed.pods_of(GroupKind::Jvb).filter(|pod| !PodView(pod).is_deleting()) {
         let name = pod.name_any();
         let missing = !found.iter().any(|service| service.name_any() == name);
+
         // A bridge that was created before the exposure changed does not advertise a node port.
-        if missing && let Some(port) = build::advertised_port(&ctx.model.bridges, pod) {
-            restore(ctx, pod, port).await?;
+        if missing && let Some(port) = build::advertised_port(&observed.model.bridges, pod) {
+            let mut service = build::bridge_service(&observed.model, &name);
+            let ports = service.spec.iter_mut().flat_map(|spec| spec.ports.iter_mut().flatten());
+            ports.for_each(|one| one.node_port = Some(port));
+
+            writes.extend([Write::create(&service), transfer_service_to_pod(pod)]);
         }
     }
-    Ok(())
-}
-
-/// Recreates the Service of a running bridge, with the node port that the bridge advertises.
-async fn restore(ctx: &GroupContext<'_>, pod: &Pod, port: i32) -> Result<(), Error> {
-    let name = pod.name_any();
-    let mut desired = build::bridge_service(ctx.model, &name);
-    let ports = desired.spec.iter_mut().flat_map(|spec| spec.ports.iter_mut().flatten());
-    ports.for_each(|one| one.node_port = Some(port));
-
-    let params = creating(MANAGER);
-    let what = format!("create Service {name} again");
-    write(&ctx.context.leadership, &what, services(ctx).create(&params, &desired)).await?;
-
-    tracing::warn!(service = name, port, "recreated the missing Service of a bridge");
-    transfer_service_to_pod(ctx, pod).await
+    Step::sequence(writes)
 }

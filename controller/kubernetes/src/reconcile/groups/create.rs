@@ -4,22 +4,22 @@ use controller_objects::resources::disk;
 use k8s_openapi::api::core::v1::Pod;
 use kube::{Api, ResourceExt};
 
-use super::context::GroupContext;
 use crate::{
     apply::{self, creating, write},
     observe::PodView,
+    reconcile::Context,
 };
 
 /// Creates a pod. If a LimitRange or a quota refuses its default request for disk space, it starts without one.
-pub(super) async fn create(ctx: &GroupContext<'_>, manager: &str, mut pod: Pod) -> Result<Pod, apply::Error> {
-    let api: Api<Pod> = Api::namespaced(ctx.context.client.clone(), &ctx.model.namespace);
+pub(super) async fn create(context: &Context, manager: &str, mut pod: Pod) -> Result<Pod, apply::Error> {
+    let api: Api<Pod> = Api::namespaced(context.client.clone(), &pod.namespace().unwrap_or_default());
     let what = format!("create Pod {}", pod.name_any());
     let params = creating(manager);
 
-    let result = write(&ctx.context.leadership, &what, api.create(&params, &pod)).await;
+    let result = write(&context.leadership, &what, api.create(&params, &pod)).await;
     let refusal = result.as_ref().err().and_then(apply::Error::refusal);
     if refusal.is_some_and(|text| text.contains(disk::RESOURCE)) && disk::remove_default_request(&mut pod) {
-        return write(&ctx.context.leadership, &what, api.create(&params, &pod)).await;
+        return write(&context.leadership, &what, api.create(&params, &pod)).await;
     }
     result
 }

@@ -1,81 +1,135 @@
-//! Drains the bridges of a DaemonSet while their nodes are being removed.
-
-use std::collections::BTreeMap;
+//! Keeps each bridge of a DaemonSet in drain mode for as long as its node is cordoned.
 
 use controller_api::DRAIN_SINCE;
-use controller_plan::{Note, cordon::node_deadline};
-use kube::{Resource, ResourceExt};
+use controller_plan::{Note, cordon::node_deadline, report::Report};
+use k8s_openapi::api::core::v1::Pod;
+use kube::ResourceExt;
 use serde_json::json;
 
-use super::context::GroupContext;
+use super::{act::move_participants, state::GroupsState};
 use crate::{
     apply,
     observe::PodView,
-    reconcile::{disruption, error::Error, nodes::NodeState},
+    reconcile::{
+        Context, Error, disruption,
+        nodes::NodeState,
+        step::{Executor, Step},
+    },
 };
 
-/// Keeps each bridge of the DaemonSet in drain mode for as long as its node is cordoned. A failure for one bridge does
-/// not affect the others.
-pub(super) async fn follow_nodes(ctx: &GroupContext<'_>, nodes: &BTreeMap<String, NodeState>) -> Result<(), Error> {
-    let of_daemon_set = ctx.pods.iter().filter(|pod| pod.owner_references().iter().any(|one| one.kind == "DaemonSet"));
-    let bridges: Vec<_> =
-        of_daemon_set.map(PodView).filter(|pod| pod.component() == Some("jvb") && !pod.is_deleting()).collect();
+/// A bridge that drains, or should.
+pub(super) struct DrainingBridge {
+    pod: Pod,
+    node: NodeState,
+    /// The bridge's response, or `None` if its process does not run.
+    report: Option<Result<Report, String>>,
+}
+
+/// What is done to one bridge, in this order. A failure does not affect the other bridges.
+pub(super) struct BridgeSteps {
+    pod: Pod,
+    before: Step,
+    /// `Err` if the bridge has not responded.
+    command: Result<Option<Command>, String>,
+    after: Step,
+}
+
+enum Command {
+    SetDrainMode(bool),
+    MoveParticipants,
+}
+
+fn bridges(observed: &GroupsState) -> impl Iterator<Item = PodView<'_>> {
+    let of_daemon_set = observed.pods.iter().filter(|pod| pod.owner_references().iter().any(|one| one.kind == "DaemonSet"));
+    of_daemon_set.map(PodView).filter(|pod| pod.component() == Some("jvb") && !pod.is_deleting())
+}
+
+pub(super) async fn poll(context: &Context, observed: &GroupsState) -> Vec<DrainingBridge> {
+    let mut found = Vec::new();
+    for pod in Vec::from_iter(bridges(observed)) {
+        let node = pod.node_name().and_then(|name| observed.nodes.get(name));
+        let Some(node) = node.filter(|node| node.cordoned || pod.annotation(DRAIN_SINCE).is_some()) else { continue };
+
+        let mut report = None;
+        if let Some(ip) = pod.running_address()
+            && (pod.is_ready() || pod.main_started_at().is_some())
+        {
+            report = Some(context.pod_client.bridge(ip).await);
+        }
+        found.push(DrainingBridge { pod: pod.0.clone(), node: *node, report });
+    }
+    found
+}
+
+pub(super) fn follow_nodes(observed: &GroupsState, draining: Vec<DrainingBridge>) -> Vec<BridgeSteps> {
     // Move participants only if some bridge is ready and not draining. Otherwise Jicofo would move them back to the
     // bridge that they came from.
-    let may_move = bridges.iter().any(|pod| pod.is_ready() && pod.annotation(DRAIN_SINCE).is_none());
-
-    let mut result = Ok(());
-    for pod in bridges {
-        let node = pod.node_name().and_then(|name| nodes.get(name));
-        if let Some(node) = node.filter(|node| node.cordoned || pod.annotation(DRAIN_SINCE).is_some()) {
-            result = result.and(set_draining(ctx, pod, node, may_move).await);
-        }
-    }
-    result
+    let may_move = bridges(observed).any(|pod| pod.is_ready() && pod.annotation(DRAIN_SINCE).is_none());
+    draining.into_iter().map(|bridge| decide(observed, bridge, may_move)).collect()
 }
 
-async fn set_draining(ctx: &GroupContext<'_>, pod: PodView<'_>, node: &NodeState, may_move: bool) -> Result<(), Error> {
+fn decide(observed: &GroupsState, DrainingBridge { pod, node, report }: DrainingBridge, may_move: bool) -> BridgeSteps {
+    let view = PodView(&pod);
     let drain = node.cordoned;
-    let context = ctx.context;
-    let name = pod.0.name_any();
 
-    if drain && pod.annotation(DRAIN_SINCE).is_none() {
-        disruption::annotate(context, pod.0, json!({DRAIN_SINCE: ctx.now.to_string()})).await?;
+    let mut before = Step::default();
+    if drain && view.annotation(DRAIN_SINCE).is_none() {
         let text = format!(
-            "{name} is draining on the cordoned node {}. A node drain does not wait for a DaemonSet's pod.",
-            pod.node_name().unwrap_or_default()
+            "{} is draining on the cordoned node {}. A node drain does not wait for a DaemonSet's pod.",
+            pod.name_any(),
+            view.node_name().unwrap_or_default()
         );
-        context.events.publish(&ctx.shard.object_ref(&()), &[Note::normal("BridgeDraining", text)]).await;
+        let annotate = disruption::annotate(&pod, &json!({DRAIN_SINCE: observed.now.to_string()}));
+        before = Step::Sequence(vec![annotate.into(), Note::normal("BridgeDraining", text).into()]);
     }
 
-    let mut is_empty = pod.main_started_at().is_none();
-    if let Some(ip) = pod.running_address()
-        && (pod.is_ready() || !is_empty)
-    {
-        let failed = |why| Error::Untold { pod: name.clone(), why };
-        let report = context.media.bridge(ip).await.map_err(failed)?;
-        is_empty = report.is_idle() && report.drain == Some(true);
-
-        if report.drain != Some(drain) {
-            let what = format!("set the drain mode of {name}");
-            let request = context.media.drain(ip, drain);
-            apply::command_pod(&context.leadership, &what, request).await?.map_err(failed)?;
-        } else if drain && may_move && !is_empty && is_overdue(ctx, pod, node) {
-            super::act::move_participants(ctx, pod.0).await?;
+    let report = match report.transpose() {
+        Ok(report) => report,
+        Err(why) => return BridgeSteps { pod, before, command: Err(why), after: Step::default() },
+    };
+    let (is_empty, command) = match report {
+        None => (view.main_started_at().is_none(), None),
+        Some(report) => {
+            let is_empty = report.is_idle() && report.drain == Some(true);
+            let must_move = drain && may_move && !is_empty && is_overdue(observed, view, &node);
+            let set_mode = (report.drain != Some(drain)).then_some(Command::SetDrainMode(drain));
+            (is_empty, set_mode.or(must_move.then_some(Command::MoveParticipants)))
         }
-    }
+    };
 
-    disruption::allow(context, pod.0, drain && is_empty).await?;
-    if !drain {
-        disruption::annotate(context, pod.0, json!({DRAIN_SINCE: null})).await?;
-    }
-    Ok(())
+    let forget_drain = (!drain).then(|| disruption::annotate(&pod, &json!({DRAIN_SINCE: null})));
+    let after = Step::sequence(disruption::allow(&pod, drain && is_empty).into_iter().chain(forget_drain));
+    BridgeSteps { pod, before, command: Ok(command), after }
 }
 
-fn is_overdue(ctx: &GroupContext<'_>, pod: PodView<'_>, node: &NodeState) -> bool {
+fn is_overdue(observed: &GroupsState, pod: PodView<'_>, node: &NodeState) -> bool {
     let since = pod.annotation(DRAIN_SINCE).and_then(|since| since.parse().ok());
-    let deadline = node_deadline(node.interrupted, ctx.model.node_drain_deadline);
+    let deadline = node_deadline(node.interrupted, observed.model.node_drain_deadline);
     since
         .zip(deadline)
-        .is_some_and(|(since, deadline)| ctx.now.duration_since(since).as_secs_f64() >= deadline.as_secs_f64())
+        .is_some_and(|(since, deadline)| observed.now.duration_since(since).as_secs_f64() >= deadline.as_secs_f64())
+}
+
+impl BridgeSteps {
+    pub(super) fn is_empty(&self) -> bool {
+        !self.before.has_writes() && !matches!(self.command, Ok(Some(_))) && !self.after.has_writes()
+    }
+
+    pub(super) async fn take(self, executor: &mut Executor<'_>, observed: &GroupsState) -> Result<(), Error> {
+        let context = executor.context;
+        let name = self.pod.name_any();
+        let failed = |why| Error::PodCommand { pod: name.clone(), why };
+
+        executor.take(self.before).await?;
+        match self.command.map_err(failed)? {
+            Some(Command::SetDrainMode(drain)) => {
+                let request = context.pod_client.drain(PodView(&self.pod).running_address().unwrap_or_default(), drain);
+                let what = format!("set the drain mode of {name}");
+                apply::command_pod(&context.leadership, &what, request).await?.map_err(failed)?;
+            }
+            Some(Command::MoveParticipants) => move_participants(context, observed, &self.pod).await?,
+            None => {}
+        }
+        Ok(executor.take(self.after).await?)
+    }
 }

@@ -6,12 +6,12 @@ use std::{
     time::Duration,
 };
 
-use controller_api::{GroupKind, GroupStatus};
+use controller_api::{GroupKind, GroupStatus, STATE_LABEL};
 use controller_objects::build::BalancerAddress;
 use controller_plan::{
     Note,
     bridge_group::{BridgeGroup, Outcome},
-    bridges::{self, Bridge, BridgeDrainState, BridgeStatus, MAX_REPORT_AGE, Plan, Rules, State},
+    bridges::{self, Bridge, BridgeDrainState, BridgeStatus, MAX_REPORT_AGE, NODE_DRAIN_BLOCKED, Plan, Rules, State},
     capacity::Allowance,
     report::Report,
     scaling::{GroupModel, Measure, Options, Sample, Step, read_state, write_state},
@@ -21,11 +21,15 @@ use futures_util::{StreamExt, stream};
 use jiff::Timestamp;
 use k8s_openapi::api::core::v1::Pod;
 use kube::ResourceExt;
+use serde_json::Value;
 
-use super::{context::GroupContext, pod_state};
+use super::{state::GroupsState, pod_state};
 use crate::{
-    kube_client::pass,
-    observe::{PodView, placement::exceeds_quota},
+    observe::{
+        PodView,
+        placement::{exceeds_quota, has_no_other_node},
+    },
+    reconcile::Context,
 };
 
 /// Minimum interval between polls of one pod, however often changes trigger a reconcile.
@@ -34,19 +38,21 @@ const MIN_POLL_INTERVAL: Duration = Duration::from_secs(5);
 const MAX_CONCURRENT_POLLS: usize = 64;
 
 /// Desired state of a bridge or Jigasi group.
-pub(super) struct Group<'a> {
+pub(super) struct Group {
     pub(super) kind: GroupKind,
     pub(super) scaling: GroupModel,
     pub(super) step: Step,
     pub(super) measure: Measure,
     /// Pod annotations that the user specified.
-    pub(super) user_annotations: &'a BTreeMap<String, String>,
+    pub(super) user_annotations: BTreeMap<String, String>,
     /// Checksum of the pod template.
     pub(super) revision: String,
     /// Other shards that each pod serves in addition to its own.
     pub(super) serves: Vec<String>,
     /// Address of the load balancer in front of the pods.
     pub(super) balancer: BalancerAddress,
+    /// The ports of running pods that the load balancer lacks.
+    pub(super) missing_ports: BTreeSet<i32>,
     /// Planning rules. `desired` and `max` are replaced after the scaling decision.
     pub(super) rules: Rules,
 }
@@ -58,19 +64,28 @@ pub(super) fn scaled_to_zero(scaling: &GroupModel) -> GroupModel {
     GroupModel { options, autoscale: false, launch: true, schedule: None, word: None, ..scaling.clone() }
 }
 
-/// A pod of the group with its observed state.
-pub(super) struct Member<'a> {
-    pub(super) pod: &'a Pod,
+/// A group with the observed state of its pods.
+pub(super) struct PolledGroup {
+    pub(super) group: Group,
+    bridges: Vec<Bridge>,
+    /// The responses to the latest poll, by pod UID.
+    reports: BTreeMap<String, Report>,
+    samples: Vec<Sample>,
+    /// The event reasons of the ongoing problems that have been reported.
+    reported: Vec<&'static str>,
+}
+
+/// A pod of the group.
+pub(super) struct Member {
     pub(super) bridge: Bridge,
-    pub(super) state: State,
-    pub(super) participants: Option<u64>,
-    /// The pod's response to the latest poll.
-    pub(super) polled_report: Option<Report>,
+    /// The merge patch for the labels and annotations that publish its state, unless they are up to date.
+    pub(super) metadata: Option<Value>,
 }
 
 /// Result of planning one group.
-pub(super) struct GroupPlan<'a> {
-    pub(super) members: Vec<Member<'a>>,
+pub(super) struct GroupPlan {
+    pub(super) group: Group,
+    pub(super) members: Vec<Member>,
     pub(super) plan: Plan,
     pub(super) notes: Vec<Note>,
     pub(super) status: GroupStatus,
@@ -80,41 +95,60 @@ pub(super) struct GroupPlan<'a> {
     pub(super) period_changed: bool,
 }
 
-impl GroupPlan<'_> {
+impl GroupPlan {
     pub(super) fn highest_stress(&self, now: Timestamp) -> f64 {
         self.members.iter().filter_map(|member| fresh_report(&member.bridge, now)?.stress).fold(0.0, f64::max)
     }
 
-    pub(super) fn creates_pods(&self) -> bool {
-        self.plan.actions.iter().any(|action| matches!(action, bridges::Action::Create { .. }))
+    pub(super) fn new_pods(&self) -> impl Iterator<Item = &str> {
+        self.plan.actions.iter().filter_map(|action| match action {
+            bridges::Action::Create { name, .. } => Some(name.as_str()),
+            _ => None,
+        })
+    }
+
+    /// Returns whether the plan at most publishes what the pods have reported. The state label is more than that: it
+    /// also depends on other objects, such as the pod's node, which a precondition does not cover.
+    pub(super) fn is_only_report(&self) -> bool {
+        let mut patches = self.members.iter().filter_map(|member| member.metadata.as_ref());
+        let changes_state = patches.any(|metadata| metadata["labels"].get(STATE_LABEL).is_some());
+
+        self.plan.actions.is_empty() && self.notes.is_empty() && self.scaled.is_none() && !changes_state
     }
 }
 
-/// Polls a group's pods and plans its actions, without modifying the cluster.
-pub(super) async fn plan_group<'a>(ctx: &GroupContext<'a>, group: &Group<'_>, allowance: Allowance) -> GroupPlan<'a> {
-    let pods: Vec<&Pod> = ctx.pods_of(group.kind).collect();
-    let mut reports = poll_pods(ctx, group.kind, &pods).await;
+pub(super) async fn poll(context: &Context, observed: &GroupsState, group: Group) -> PolledGroup {
+    let pods: Vec<&Pod> = observed.pods_of(group.kind).collect();
+    let reports = poll_pods(context, observed, group.kind, &pods).await;
 
     let desired_state = pod_state::Desired {
         revision: &group.revision,
         serves: &group.serves,
         ports: group.rules.ports,
         balancer: &group.balancer,
-        node_drain_deadline: ctx.model.node_drain_deadline,
-        settled: ctx.env_current && group.rules.awaits.is_none(),
+        node_drain_deadline: observed.model.node_drain_deadline,
+        settled: observed.env_current && group.rules.awaits.is_none(),
     };
     let bridges: Vec<Bridge> = pods
         .iter()
         .map(|pod| {
             let response = reports.get(pod.metadata.uid.as_deref().unwrap_or_default()).cloned();
-            pod_state::bridge(pod, response, &desired_state, ctx.nodes)
+            pod_state::bridge(pod, response, &desired_state, &observed.nodes)
         })
         .collect();
 
-    let samples = samples(ctx, group, &bridges);
-    let before = ctx.previous_status(group.kind);
+    let samples = samples(context, observed, &group, &bridges);
+    let reported = context.state.ongoing_reasons(observed.uid(), group.kind);
+    PolledGroup { group, bridges, reports, samples, reported }
+}
+
+/// Plans a group's actions and its status. No I/O.
+pub(super) fn plan(observed: &GroupsState, polled: PolledGroup, allowance: Allowance) -> GroupPlan {
+    let PolledGroup { group, bridges, reports, samples, reported } = polled;
+
+    let before = observed.previous_status(group.kind);
     let scaling_state = before.map(read_state).unwrap_or_default();
-    let is_shard_draining = ctx.shard.spec.drain || ctx.shard.metadata.deletion_timestamp.is_some();
+    let is_shard_draining = observed.shard.spec.drain || observed.shard.metadata.deletion_timestamp.is_some();
     let input = BridgeGroup {
         model: &group.scaling,
         step: group.step,
@@ -124,16 +158,16 @@ pub(super) async fn plan_group<'a>(ctx: &GroupContext<'a>, group: &Group<'_>, al
         samples: &samples,
         allowance,
         is_draining: group.kind == GroupKind::Jvb && is_shard_draining,
-        exceeds_quota: ctx.refusal(group.kind).is_some_and(|text| exceeds_quota(&text)),
+        exceeds_quota: observed.refusal(group.kind).is_some_and(|text| exceeds_quota(&text)),
     };
-    let Outcome { decision, rules, mut plan } = input.plan(ctx.now);
+    let Outcome { decision, rules, mut plan } = input.plan(observed.now);
     let why = &decision.why;
 
     let new_names = plan.actions.iter_mut().filter_map(|action| match action {
         bridges::Action::Create { name, .. } => Some(name),
         _ => None,
     });
-    ctx.avoid_taken_names(group.kind, new_names);
+    observed.avoid_taken_names(group.kind, new_names);
 
     let mut status = GroupStatus {
         kind: group.kind,
@@ -141,7 +175,7 @@ pub(super) async fn plan_group<'a>(ctx: &GroupContext<'a>, group: &Group<'_>, al
         ready: plan.counts.active,
         starting: plan.counts.starting,
         draining: plan.counts.draining + plan.counts.stopping,
-        stress: stress(&bridges, &plan.stands, ctx.now),
+        stress: stress(&bridges, &plan.stands, observed.now),
         waiting_for: plan.waiting.first().cloned(),
         why: Some(plan.waiting.first().map_or_else(|| why.clone(), |what| format!("{why}; {what}"))),
         limited: limiting_reason(&rules, &plan, &bridges, decision.options.max),
@@ -149,32 +183,30 @@ pub(super) async fn plan_group<'a>(ctx: &GroupContext<'a>, group: &Group<'_>, al
     };
     write_state(&decision.memory, &mut status);
 
-    let members = pods
-        .into_iter()
-        .zip(bridges)
-        .map(|(pod, bridge)| {
-            let state = plan.stands.get(&bridge.name).copied().unwrap_or(State::Starting);
-            let participants = BridgeStatus { bridge: &bridge, state, fresh: fresh_report(&bridge, ctx.now) }.people();
-            Member { polled_report: reports.remove(&bridge.uid), pod, state, participants, bridge }
-        })
-        .collect();
+    let is_blocked = plan.lasting.iter().any(|note| note.reason == NODE_DRAIN_BLOCKED) || observed.refusal(group.kind).is_some();
+    // Without another node, the drain cannot finish, and an eviction would only keep people from meeting.
+    let should_wait = !is_blocked || has_no_other_node(&observed.pods);
+    let is_replaceable = group.scaling.launch && should_wait && observed.may_read_nodes;
+
+    let mut members = Vec::new();
+    for (pod, bridge) in observed.pods_of(group.kind).zip(bridges) {
+        let state = plan.stands.get(&bridge.name).copied().unwrap_or(State::Starting);
+        let participants = BridgeStatus { bridge: &bridge, state, fresh: fresh_report(&bridge, observed.now) }.people();
+        let protected = pod_state::is_protected(&bridge, state, participants, is_replaceable);
+
+        let report = reports.get(&bridge.uid);
+        let metadata = pod_state::metadata_patch(pod, protected, state, participants, &group.user_annotations, report);
+        members.push(Member { bridge, metadata });
+    }
 
     let change = decision.change.as_ref();
     let scaled = change.map(|change| Entry::scaled(change, plan.counts.counted(), &decision.why));
 
     let mut notes = decision.notes;
-    if !plan.lasting.is_empty() {
-        pass::restart_if_cached().await;
-    }
-    notes.extend(ctx.context.fleet.newly_ongoing(shard_uid(ctx), group.kind, &plan.lasting));
+    notes.extend(plan.lasting.iter().filter(|note| !reported.contains(&note.reason)).cloned());
 
     let period_changed = decision.memory.period != scaling_state.period;
-    GroupPlan { members, plan, notes, status, scaled, period_changed }
-}
-
-fn shard_uid<'a>(ctx: &GroupContext<'a>) -> &'a str {
-    let shard = ctx.shard;
-    shard.metadata.uid.as_deref().unwrap_or_default()
+    GroupPlan { group, members, plan, notes, status, scaled, period_changed }
 }
 
 /// Returns the pod's last report if it is recent enough to describe the current state.
@@ -185,21 +217,21 @@ fn fresh_report(bridge: &Bridge, now: Timestamp) -> Option<&Report> {
 
 /// Polls every running pod, or reuses its cached response. Returns the reports by pod UID, omitting pods that did not
 /// respond.
-async fn poll_pods(ctx: &GroupContext<'_>, kind: GroupKind, pods: &[&Pod]) -> BTreeMap<String, Report> {
-    let shard = shard_uid(ctx);
-    let fleet = &ctx.context.fleet;
+async fn poll_pods(context: &Context, observed: &GroupsState, kind: GroupKind, pods: &[&Pod]) -> BTreeMap<String, Report> {
+    let shard = observed.uid();
+    let leader = &context.state;
 
     let mut known = BTreeMap::new();
     let mut due = Vec::new();
     for pod in pods {
         let uid = pod.uid().unwrap_or_default();
-        match fleet.cached_report(shard, kind, &uid, ctx.now, MIN_POLL_INTERVAL) {
+        match leader.cached_report(shard, kind, &uid, observed.now, MIN_POLL_INTERVAL) {
             Some(response) => known.extend(response.map(|response| (uid, response))),
             None => due.extend(PodView(pod).running_address().map(|ip| (uid, ip.to_owned()))),
         }
     }
 
-    let pod_client = &*ctx.context.media;
+    let pod_client = &*context.pod_client;
     let polls = stream::iter(due.into_iter().map(|(uid, ip)| async move {
         let response = match kind {
             GroupKind::Jigasi => pod_client.gateway(&ip).await,
@@ -213,23 +245,23 @@ async fn poll_pods(ctx: &GroupContext<'_>, kind: GroupKind, pods: &[&Pod]) -> BT
     let mut new = Vec::new();
     for (uid, response) in polls {
         let report = match response {
-            Ok(report) => Some(Report { at: Some(ctx.now), ..report }),
+            Ok(report) => Some(Report { at: Some(observed.now), ..report }),
             Err(why) => {
                 tracing::debug!(pod = uid, why, "failed to poll pod");
                 None
             }
         };
-        new.push((uid.clone(), ctx.now, report.clone()));
+        new.push((uid.clone(), observed.now, report.clone()));
         known.extend(report.map(|report| (uid, report)));
     }
 
-    fleet.store_reports(shard, kind, &existing, ctx.now, new);
+    leader.store_reports(shard, kind, &existing, observed.now, new);
     known
 }
 
 /// Stores the current load of the active pods, and returns all stored samples that are recent enough for the scaling
 /// decision.
-fn samples(ctx: &GroupContext<'_>, group: &Group<'_>, bridges: &[Bridge]) -> Vec<Sample> {
+fn samples(context: &Context, observed: &GroupsState, group: &Group, bridges: &[Bridge]) -> Vec<Sample> {
     // As in jitsi-autoscaler, pods that are starting or draining are excluded.
     let stays = |bridge: &&Bridge| !bridge.deleting && !is_leaving(bridge);
     let works = |bridge: &&Bridge| bridge.pod == bridges::PodPhase::Ready && stays(bridge);
@@ -238,10 +270,10 @@ fn samples(ctx: &GroupContext<'_>, group: &Group<'_>, bridges: &[Bridge]) -> Vec
         Some(Sample { instance: bridge.uid.clone(), at: report.at?, value: group.measure.load(report)? })
     });
 
-    let shard = shard_uid(ctx);
+    let shard = observed.uid();
     let staying: BTreeSet<&str> = bridges.iter().filter(stays).map(|bridge| bridge.uid.as_str()).collect();
     let counts = |uid: &str| staying.contains(uid);
-    ctx.context.fleet.samples(shard, group.kind, new.collect(), counts, ctx.now, group.step.retention(&group.scaling))
+    context.state.samples(shard, group.kind, new.collect(), counts, observed.now, group.step.retention(&group.scaling))
 }
 
 /// Returns whether the pod is draining or shutting down, whether or not this controller requested it.

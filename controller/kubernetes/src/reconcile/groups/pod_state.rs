@@ -226,12 +226,17 @@ pub(super) fn metadata_patch(
     Some(json!({"labels": labels, "annotations": annotations}))
 }
 
+/// Minimum interval between updates of the report annotation for a changed number of participants.
+const PARTICIPANTS_INTERVAL: Duration = Duration::from_secs(45);
 /// Minimum interval between updates of the report annotation for minor changes.
-const REPORT_UPDATE_INTERVAL: Duration = Duration::from_secs(45);
+const MINOR_CHANGE_INTERVAL: Duration = Duration::from_secs(600);
 
-/// Returns whether the report annotation needs an update. The update is immediate if a flag has changed, the pod has
-/// become empty or occupied, or the stress has changed by at least 0.1. Other changes are written after
-/// [`REPORT_UPDATE_INTERVAL`].
+/// Returns whether the report annotation needs an update. It shows the load to the other replicas, while the leader
+/// decides by its own polls.
+///
+/// The update is immediate if a flag has changed, the pod has become empty or occupied, or the stress has changed by at
+/// least 0.1. A change of the participants by a tenth waits for [`PARTICIPANTS_INTERVAL`], and any other change for
+/// [`MINOR_CHANGE_INTERVAL`].
 fn needs_update(before: Option<&Report>, now: &Report) -> bool {
     let Some(before) = before else { return true };
 
@@ -244,8 +249,12 @@ fn needs_update(before: Option<&Report>, now: &Report) -> bool {
         return true;
     }
 
+    let [old, new] = [before, now].map(|report| report.endpoints.or(report.conferences).unwrap_or_default());
+    let is_major = old != new && old.abs_diff(new) >= old.div_ceil(10);
+
+    let interval = if is_major { PARTICIPANTS_INTERVAL } else { MINOR_CHANGE_INTERVAL };
     let same = Report { at: None, ..before.clone() } == Report { at: None, ..now.clone() };
-    !same && before.at.zip(now.at).is_none_or(|(before, now)| elapsed(before, now) >= REPORT_UPDATE_INTERVAL)
+    !same && before.at.zip(now.at).is_none_or(|(before, now)| elapsed(before, now) >= interval)
 }
 
 #[cfg(test)]

@@ -1,19 +1,15 @@
-//! Writes a shard's `status.groups` under a separate field manager. The shard reconciler writes the rest of the status.
+//! Decides when a shard's `status.groups` is written. It has its own field manager, because the shard reconciler writes
+//! the rest of the status.
 
 use std::time::Duration;
 
-use controller_api::{GroupStatus, JitsiShard};
+use controller_api::{GroupKind, GroupStatus};
 use controller_plan::elapsed;
 use jiff::Timestamp;
-use kube::{
-    Api, Resource, ResourceExt,
-    api::{Patch, PatchParams},
-    core::DeserializeGuard,
-};
 use serde_json::json;
 
-use super::context::GroupContext;
-use crate::{apply, reconcile::Error};
+use super::state::GroupsState;
+use crate::apply::{Target, Write};
 
 /// Field manager of `status.groups`.
 pub(super) const MANAGER: &str = "roompin-controller-fleet";
@@ -21,39 +17,33 @@ pub(super) const MANAGER: &str = "roompin-controller-fleet";
 /// and each write triggers all watchers of the shard.
 const STRESS_WRITE_INTERVAL: Duration = Duration::from_secs(60);
 
-/// Writes the group statuses if they have changed.
-pub(super) async fn write(ctx: &GroupContext<'_>, mut groups: Vec<GroupStatus>) -> Result<(), Error> {
+pub(super) struct GroupsStatusUpdate {
+    pub(super) write: Write,
+    pub(super) kinds: Vec<GroupKind>,
+    /// Whether only the polled stress has changed.
+    pub(super) is_only_load: bool,
+}
+
+/// Returns the update of the group statuses, if one is due.
+pub(super) fn update(observed: &GroupsState, mut groups: Vec<GroupStatus>) -> Option<GroupsStatusUpdate> {
     groups.sort_by_key(|group| group.kind);
-    let empty = Vec::new();
-    let before = ctx.shard.status.as_ref().map_or(&empty, |status| &status.groups);
-    let uid = ctx.shard.metadata.uid.clone().unwrap_or_default();
-    if !is_due(before, &groups, |kind| ctx.context.fleet.written(&uid, kind), ctx.now) {
-        return Ok(());
+    let before = observed.shard.status.as_ref().map_or(&[][..], |status| &status.groups);
+    if !is_due(before, &groups, |kind| observed.written.get(&kind).copied(), observed.now) {
+        return None;
     }
 
-    let name = ctx.shard.name_any();
-    let namespace = ctx.shard.namespace().unwrap_or_default();
-    let api: Api<DeserializeGuard<JitsiShard>> = Api::namespaced(ctx.context.client.clone(), &namespace);
-    let document = json!({
-        "apiVersion": JitsiShard::api_version(&()),
-        "kind": JitsiShard::kind(&()),
-        // With the UID, the write fails instead of changing a newer shard that has the same name.
-        "metadata": {"name": name, "uid": uid},
-        "status": {"groups": groups},
-    });
-
-    let params = PatchParams::apply(MANAGER).force();
-    let what = format!("write the groups of JitsiShard {name}");
-    let patch = Patch::Apply(&document);
-    match apply::write(&ctx.context.leadership, &what, api.patch_status(&name, &params, &patch)).await {
-        Err(error) if error.is_not_found() => return Ok(()),
-        result => result?,
-    };
-
-    for group in &groups {
-        ctx.context.fleet.set_written(&uid, group.kind, ctx.now);
+    // With the UID, the write fails instead of changing a newer shard that has the same name.
+    let mut write = Write::status(Target::of(&*observed.shard), Some(observed.uid()), &json!({"groups": groups}), MANAGER);
+    let is_only_load = without_stress(before) == without_stress(&groups);
+    if is_only_load {
+        // The other fields may come from the cache, and must not undo a later decision.
+        write = write.unless_changed(&observed.shard.metadata);
     }
-    Ok(())
+    Some(GroupsStatusUpdate { write, kinds: groups.iter().map(|group| group.kind).collect(), is_only_load })
+}
+
+fn without_stress(groups: &[GroupStatus]) -> Vec<GroupStatus> {
+    groups.iter().map(|group| GroupStatus { stress: None, why: None, ..group.clone() }).collect()
 }
 
 /// Returns whether the group statuses must be written now. A change of only `stress` or `why` is written at most once
@@ -61,16 +51,13 @@ pub(super) async fn write(ctx: &GroupContext<'_>, mut groups: Vec<GroupStatus>) 
 fn is_due(
     before: &[GroupStatus],
     groups: &[GroupStatus],
-    written: impl Fn(controller_api::GroupKind) -> Option<Timestamp>,
+    written: impl Fn(GroupKind) -> Option<Timestamp>,
     now: Timestamp,
 ) -> bool {
     if before == groups {
         return false;
     }
 
-    let without_stress = |list: &[GroupStatus]| -> Vec<GroupStatus> {
-        list.iter().map(|group| GroupStatus { stress: None, why: None, ..group.clone() }).collect()
-    };
     if without_stress(before) != without_stress(groups) {
         return true;
     }
@@ -83,8 +70,6 @@ fn is_due(
 
 #[cfg(test)]
 mod tests {
-    use controller_api::GroupKind;
-
     use super::*;
 
     #[test]

@@ -1,18 +1,14 @@
 //! Reports the shards that still have the login of an earlier spec, to the operator and to the proxies.
 
-use controller_api::{JITSI_LABEL, LAST_RESORT, MANAGER, Phase, SHARD_LABEL, SHARD_STATE_LABEL};
+use controller_api::{LAST_RESORT, Phase, SHARD_LABEL};
 use controller_plan::{count, shards::Shard};
-use k8s_openapi::api::core::v1::Service;
-use kube::{
-    Api, ResourceExt,
-    api::{PartialObjectMeta, Patch},
-};
+use kube::ResourceExt;
 use serde_json::json;
 
-use super::reconciler::JitsiReconciler;
+use super::observe::JitsiObservation;
 use crate::{
-    apply::{self, patching, write},
-    kube_client::pass,
+    apply::{Error, Target, Write},
+    reconcile::step::Step,
     status::{Fact, kinds},
 };
 
@@ -26,34 +22,20 @@ pub(super) fn is_about_to_switch(shards: &[Shard]) -> bool {
     has_successor && shards.iter().any(takes_rooms_with_old_login)
 }
 
-impl JitsiReconciler<'_> {
+impl JitsiObservation {
     /// Marks the shards that the plan could return to service. The proxies notice a failure sooner than this controller,
     /// and then need not wait for it.
-    pub(super) async fn mark_last_resorts(&self, shards: &[Shard]) -> Result<(), apply::Error> {
-        let services: Api<PartialObjectMeta<Service>> =
-            Api::namespaced(self.context.client.clone(), &self.model.namespace);
-        let selector = format!("{JITSI_LABEL}={},{SHARD_STATE_LABEL}", self.model.name);
-
-        for service in apply::read("list the web Services", pass::list(&services, &selector)).await? {
-            let Some(shard) = shards.iter().find(|shard| service.labels().get(SHARD_LABEL) == Some(&shard.name)) else {
-                continue;
-            };
+    pub(super) fn mark_last_resorts(&self, shards: &[Shard]) -> Step {
+        Step::sequence(self.web_services.iter().filter_map(|service| {
+            let shard = shards.iter().find(|shard| service.labels().get(SHARD_LABEL) == Some(&shard.name))?;
             let qualifies = (shard.drain || shard.standby) && !shard.deleting && !shard.has_outdated_login;
             if qualifies == service.annotations().contains_key(LAST_RESORT) {
-                continue;
+                return None;
             }
 
-            let patch = Patch::Merge(json!({"metadata": {"annotations": {LAST_RESORT: qualifies.then_some("true")}}}));
-            let (name, params) = (service.name_any(), patching(MANAGER));
-            let patched = async {
-                match services.patch(&name, &params, &patch).await {
-                    Err(kube::Error::Api(status)) if status.code == 404 => Ok(()),
-                    result => result.map(drop),
-                }
-            };
-            write(&self.context.leadership, "annotate the web Service", patched).await?;
-        }
-        Ok(())
+            let patch = json!({"metadata": {"annotations": {LAST_RESORT: qualifies.then_some("true")}}});
+            Some(Write::merge("annotate", Target::of(service), patch).ignoring(Error::is_not_found))
+        }))
     }
 
     /// Returns the `OutdatedLogin` condition, if it is true.

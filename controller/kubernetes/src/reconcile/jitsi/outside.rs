@@ -10,9 +10,9 @@ use controller_objects::{
 use k8s_openapi::api::core::v1::Service;
 use kube::ResourceExt;
 
-use super::reconciler::JitsiReconciler;
+use super::observe::JitsiObservation;
 
-impl JitsiReconciler<'_> {
+impl JitsiObservation {
     pub(super) fn outside_service(&self) -> Option<Service> {
         self.live.typed("Service", &build::name(&self.model.name, Component::Outside))
     }

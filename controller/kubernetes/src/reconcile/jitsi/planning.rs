@@ -2,20 +2,20 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use controller_api::{JITSI_LABEL, JitsiShard, JitsiShardSpec, SHARD_LABEL};
+use controller_api::{JitsiShard, JitsiShardSpec, SHARD_LABEL};
 use controller_objects::{build, components::prosody::login, model::Strategy};
 use controller_plan::shards::{self, Plan, Shard, Wanted};
 use kube::ResourceExt;
 use serde_json::json;
 
-use super::{act::kept_annotations, reconciler::JitsiReconciler};
+use super::{shards::kept_annotations, observe::JitsiObservation};
 use crate::{
     apply::{self, drift},
-    observe::{self, PodView},
+    observe::PodView,
 };
 
-impl JitsiReconciler<'_> {
-    pub(super) fn observe_shards(&self) -> Vec<Shard> {
+impl JitsiObservation {
+    pub(super) fn shard_views(&self) -> Vec<Shard> {
         let mut by_region = BTreeMap::new();
 
         let observe = |resource| {
@@ -24,11 +24,11 @@ impl JitsiReconciler<'_> {
             let (spec, revision) = by_region.entry(region).or_insert_with(|| self.desired_spec(region)).clone();
 
             let mut observed =
-                Shard::observe(resource, &revision, self.model.sample.node_drain_deadline, self.context.now());
+                Shard::observe(resource, &revision, self.model.sample.node_drain_deadline, self.now);
 
             observed.ordinal = self.ordinal(resource);
             observed.region = region.map(str::to_owned);
-            observed.load = self.context.fleet.focus_watch.load(&resource.uid().unwrap_or_default());
+            observed.load = self.loads.get(&observed.name).copied();
 
             let document = self.document(&observed.name, (spec.clone(), revision), &kept_annotations(resource));
             observed.differs = !drift::is_in_effect(&json!(resource), &document);
@@ -43,8 +43,6 @@ impl JitsiReconciler<'_> {
                 observed.apply_verdict(&verdict);
             }
 
-            let refusal = if observed.is_refused { observed.waiting_for.as_deref() } else { None };
-            self.context.fleet.refused_shards.set(&resource.uid().unwrap_or_default(), refusal);
             observed
         };
         self.own_shards().map(observe).collect()
@@ -76,48 +74,40 @@ impl JitsiReconciler<'_> {
         observed.has_outdated_login = observed.has_changed_login || may_have_changed_login;
     }
 
-    pub(super) async fn plan(&self, wanted: Wanted, shards: &[Shard]) -> Result<Plan, apply::Error> {
+    pub(super) fn plan(&self, wanted: Wanted, shards: &[Shard]) -> Plan {
         if self.model.paused {
-            return Ok(Plan::default());
+            return Plan::default();
         }
 
-        let proxy_wait = self.proxy_wait().await?;
+        let proxy_wait = self.proxy_wait();
         let plan = shards::plan(wanted, shards, &BTreeSet::new(), proxy_wait);
         if plan.new_shards.is_empty() {
-            return Ok(plan);
+            return plan;
         }
 
-        let mut reserved = self.reserved_ordinals().await?;
+        let mut reserved = self.reserved_ordinals();
         let bridges = &self.model.sample.bridges;
         if let Some(ports) = bridges.per_node
             && bridges.strategy == Strategy::Daemonset
         {
             reserve_colliding(&mut reserved, shards.iter().filter_map(|shard| shard.ordinal), ports.unsigned_abs());
         }
-        Ok(shards::plan(wanted, shards, &reserved, proxy_wait))
+        shards::plan(wanted, shards, &reserved, proxy_wait)
     }
 
     /// Returns the ordinals that a new shard must not get: those of all shards in the namespace, and those of deleted
     /// shards that have a pod stuck in termination. Such a pod keeps its name in use, and would join the new shard if
     /// its node came back.
-    async fn reserved_ordinals(&self) -> Result<BTreeSet<u32>, apply::Error> {
-        let context = self.context;
-        let now = context.now();
-
-        let selector = format!("{JITSI_LABEL}={},{SHARD_LABEL}", self.model.name);
-        let pods = observe::pods(&context.client, &self.model.namespace, &selector).await?;
-        let names: Vec<_> = pods.iter().map(PodView).filter_map(PodView::node_name).collect();
-        let nodes = context.fleet.nodes.states(&context.client, &names, now).await;
-
-        let is_stuck = |pod: &PodView<'_>| match pod.node_name().and_then(|name| nodes.get(name)) {
+    fn reserved_ordinals(&self) -> BTreeSet<u32> {
+        let is_stuck = |pod: &PodView<'_>| match pod.node_name().and_then(|name| self.nodes.get(name)) {
             Some(node) => node.is_unreachable(),
-            None => pod.0.metadata.deletion_timestamp.as_ref().is_some_and(|deadline| deadline.0 < now),
+            None => pod.0.metadata.deletion_timestamp.as_ref().is_some_and(|deadline| deadline.0 < self.now),
         };
-        let stuck = pods.iter().map(PodView).filter(is_stuck).filter_map(|pod| pod.label(SHARD_LABEL));
+        let stuck = self.left_over_pods.iter().map(PodView).filter(is_stuck).filter_map(|pod| pod.label(SHARD_LABEL));
 
         let existing = self.shards_in_namespace.iter().filter_map(|shard| shard.metadata.name.as_deref());
         let reserved = self.reserved_names.iter().map(String::as_str);
-        Ok(existing.chain(reserved).chain(stuck).filter_map(|name| self.ordinal_in(name)).collect())
+        existing.chain(reserved).chain(stuck).filter_map(|name| self.ordinal_in(name)).collect()
     }
 }
 

@@ -1,12 +1,12 @@
 //! Reports the proxies' critical findings, so that the Jitsi's status agrees with `roompin-proxy ctl status`.
 
-use super::reconciler::JitsiReconciler;
+use super::observe::JitsiObservation;
 use crate::status::{Fact, kinds};
 
 /// Maximum number of findings that a message quotes.
 const MAX_QUOTED_FINDINGS: usize = 3;
 
-impl JitsiReconciler<'_> {
+impl JitsiObservation {
     /// Describes the critical findings, if there are any.
     pub(super) fn critical_findings(&self) -> Option<String> {
         let findings = self.proxies.as_ref()?.critical_findings();

@@ -7,16 +7,13 @@ use controller_plan::elapsed;
 use k8s_openapi::api::apps::v1::StatefulSet;
 use kube::ResourceExt;
 
-use super::reconciler::JitsiReconciler;
-use crate::{
-    apply,
-    observe::{self, PodView, rollout::is_rolled_out},
-};
+use super::observe::JitsiObservation;
+use crate::observe::{PodView, rollout::is_rolled_out};
 
 /// Time for which a starting proxy delays the next change. That change may be the repair of a proxy that cannot start.
 const PROXY_START_TIMEOUT: Duration = Duration::from_secs(60);
 
-impl JitsiReconciler<'_> {
+impl JitsiObservation {
     /// Adds a second proxy while the only one is replaced, because a StatefulSet stops a pod before it starts the next.
     pub(super) fn with_surge(&self, desired: Object) -> Object {
         let Object::StatefulSet(set) = &desired else { return desired };
@@ -25,14 +22,15 @@ impl JitsiReconciler<'_> {
         spec.replicas = Some(2);
         let surged = Object::from(surged);
 
+        let pods = self.pods_of(Component::Proxy);
         let first_name = format!("{}-0", desired.name());
-        let first = self.proxy_pods.iter().find(|pod| pod.name_any() == first_name).map(PodView);
+        let first = pods.iter().find(|pod| pod.name_any() == first_name).map(PodView);
         let needs_second = if self.live.is_applied(&desired) {
             first.is_some_and(PodView::is_deleting)
         } else if self.live.is_applied(&surged) {
             !first.is_some_and(|pod| pod.is_ready() && !pod.is_deleting() && self.is_updated(pod, desired.name()))
         } else {
-            self.proxy_pods.iter().any(|pod| PodView(pod).is_ready())
+            pods.iter().any(|pod| PodView(pod).is_ready())
         };
         if needs_second { surged } else { desired }
     }
@@ -46,26 +44,23 @@ impl JitsiReconciler<'_> {
 
     /// Returns the proxies' StatefulSet if its change must wait, because a proxy is restarting. Kubernetes starts a new
     /// revision with the last pod, even if that is the only one that is ready.
-    pub(super) async fn restarting_proxies<'a>(
-        &self,
-        desired: &[&'a Object],
-    ) -> Result<Option<&'a Object>, apply::Error> {
+    pub(super) fn restarting_proxies<'a>(&self, desired: &[&'a Object]) -> Option<&'a Object> {
         let name = build::name(&self.model.name, Component::Proxy);
         let set = desired.iter().copied().find(|object| object.kind() == "StatefulSet" && object.name() == name);
-        let Some((set, running)) = set.zip(self.live.get("StatefulSet", &name)) else { return Ok(None) };
+        let (set, running) = set.zip(self.live.get("StatefulSet", &name))?;
         if self.live.is_applied(set) {
-            return Ok(None);
+            return None;
         }
 
-        let now = self.context.now();
+        let now = self.now;
         let is_rolling = !is_rolled_out("StatefulSet", running);
         let is_restarting = |pod: PodView<'_>| match &pod.0.metadata.deletion_timestamp {
             Some(deadline) => now < deadline.0,
             None => is_rolling && pod.created_at().is_some_and(|created| elapsed(created, now) < PROXY_START_TIMEOUT),
         };
 
-        let pods = observe::proxy_pods(&self.context.client, &self.model.namespace, &self.model.name).await?;
+        let pods = self.pods_of(Component::Proxy);
         let has_ready_pod = pods.iter().map(PodView).any(|pod| pod.is_ready() && !pod.is_deleting());
-        Ok((has_ready_pod && pods.iter().map(PodView).any(is_restarting)).then_some(set))
+        (has_ready_pod && pods.iter().map(PodView).any(is_restarting)).then_some(set)
     }
 }

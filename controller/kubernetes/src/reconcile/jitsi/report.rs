@@ -14,9 +14,8 @@ use controller_plan::{
 };
 use kube::ResourceExt;
 
-use super::{reconciler::JitsiReconciler, shared_objects::MissingEntrance};
+use super::{observe::JitsiObservation, entrance::MissingEntrance};
 use crate::{
-    apply,
     observe::{self, rollout::Rollout},
     reconcile::recordings,
     status::{ADDITIONAL_PORTS, Fact, Readiness, false_since, find, holds, kinds, warnings},
@@ -24,15 +23,14 @@ use crate::{
 
 const NO_MEETING: &str = "NoMeeting";
 
-impl JitsiReconciler<'_> {
-    /// Builds the status. `refused` is a write that the API server rejected. `proxy` is what participants lack to
-    /// connect. `turn` describes what the TURN server and the shared services are waiting for. The Jitsi
-    /// counts as available without the TURN server and the shared services, because most participants do not need them.
+impl JitsiObservation {
+    /// Builds the status. `proxy` is what participants lack to connect. `turn` describes what the TURN server and the
+    /// shared services are waiting for. The Jitsi counts as available without those, because most participants do not
+    /// need them.
     pub(super) fn status(
         &self,
         view: &[Shard],
         plan: &Plan,
-        refused: Option<&apply::Error>,
         proxy: Option<&MissingEntrance>,
         turn: Option<String>,
         rollout: &Rollout,
@@ -57,7 +55,7 @@ impl JitsiReconciler<'_> {
 
         let settled = plan.actions.is_empty()
             && plan.waiting_for.is_none()
-            && refused.is_none()
+            && self.refused_write.is_none()
             && proxy.is_none()
             && turn.is_none()
             && rollout.pending().is_none();
@@ -98,7 +96,7 @@ impl JitsiReconciler<'_> {
             plan.waiting_for.clone()
         };
 
-        let refused = refused.and_then(apply::Error::obstacle);
+        let refused = self.refused_write.clone();
         let all: Vec<_> = [refused, proxy.map(|it| it.what.clone()), waiting_for, turn.filter(|_| !self.model.paused)]
             .into_iter()
             .flatten()
@@ -109,8 +107,8 @@ impl JitsiReconciler<'_> {
         facts.extend(self.proxy_condition(ready > 0));
         facts.extend(self.login_condition(view));
         facts.extend(route);
-        facts.extend(recordings::condition(&self.recorders, self.context.now()));
-        facts.extend(self.shared_node.clone());
+        facts.extend(recordings::condition(&self.pods_of(Component::Jibri), self.now));
+        facts.extend(self.shared_node_condition());
 
         let waiting_for = waiting_for.or(fault);
         let readiness = Readiness {
@@ -166,7 +164,7 @@ impl JitsiReconciler<'_> {
                 &old.conditions,
                 facts,
                 self.jitsi.metadata.generation,
-                self.context.now(),
+                self.now,
             ),
         }
     }

@@ -1,41 +1,34 @@
 //! Determines which steps remain until a Jitsi's spec has been rolled out to all of its shards and shared objects.
 
-use controller_api::{JITSI_LABEL, Phase, SHARD_LABEL};
+use controller_api::{Phase, SHARD_LABEL};
 use controller_objects::build::{self, Component, JitsiObjects};
 use controller_plan::shards::{Action, Plan, Shard};
+use k8s_openapi::api::core::v1::Pod;
+use kube::ResourceExt;
 
-use super::reconciler::JitsiReconciler;
+use super::observe::JitsiObservation;
 use crate::{
     apply,
-    observe::{
-        self,
-        rollout::{Rollout, blocking_pods, is_rolled_out},
-    },
+    observe::rollout::{Rollout, blocking_pods, is_rolled_out},
+    reconcile::step::Step,
     status::{find, kinds},
 };
 
-impl JitsiReconciler<'_> {
-    /// Returns the steps that remain until the current spec is rolled out, and deletes outdated pods that block the
-    /// rollout. `missing` describes optional components that are not ready.
+impl JitsiObservation {
+    /// Returns the steps that remain until the current spec is rolled out. `missing` describes optional components that
+    /// are not ready.
     ///
-    /// Once the status records the current revision as rolled out, only a write that the API server `refused` counts as
+    /// Once the status records the current revision as rolled out, only a write that the API server refuses counts as
     /// a step. Later scaling and pod failures therefore do not appear as a new rollout.
-    pub(super) async fn follow_rollout(
-        &self,
-        objects: &JitsiObjects,
-        view: &[Shard],
-        refused: Option<&apply::Error>,
-        missing: Option<&str>,
-    ) -> Result<Rollout, apply::Error> {
-        let context = self.context;
+    pub(super) fn rollout(&self, objects: &JitsiObjects, view: &[Shard], missing: Option<&str>) -> Rollout {
         let model = &self.model;
 
         let mut rollout = Rollout::default();
-        if let Some(obstacle) = refused.and_then(apply::Error::obstacle) {
+        if let Some(obstacle) = self.refused_write.clone() {
             rollout.add(obstacle, true);
         }
-        if self.jitsi.status.as_ref().is_some_and(|status| status.rolled_out.as_ref() == Some(&self.revision)) {
-            return Ok(rollout);
+        if self.is_rolled_out() {
+            return rollout;
         }
 
         for (what, is_blocked) in view.iter().filter_map(|shard| self.remaining_step(shard)) {
@@ -45,22 +38,31 @@ impl JitsiReconciler<'_> {
             rollout.add("its shards to be created".to_owned(), false);
         }
 
-        let selector = format!("{JITSI_LABEL}={},!{SHARD_LABEL}", model.name);
-        let pods = observe::pods(&context.client, &model.namespace, &selector).await?;
         // The proxies never become ready without a shard, so do not wait for the shared objects if no shard is desired.
         if model.shards > 0 {
-            rollout.add_objects(&self.live, &objects.all(), &pods, context.now());
+            rollout.add_objects(&self.live, &objects.all(), &self.shared_pods(), self.now);
         }
         if let Some(missing) = missing {
             rollout.add(missing.to_owned(), false);
         }
+        rollout
+    }
 
-        if !model.paused {
-            for pod in blocking_pods(&self.live, &pods) {
-                apply::delete_pod(&context.client, &context.leadership, pod).await?;
-            }
+    /// Deletes the outdated pods that block the rollout.
+    pub(super) fn delete_blocking_pods(&self) -> Step {
+        if self.is_rolled_out() {
+            return Step::default();
         }
-        Ok(rollout)
+        Step::sequence(blocking_pods(&self.live, &self.shared_pods()).into_iter().map(apply::delete_pod))
+    }
+
+    fn is_rolled_out(&self) -> bool {
+        self.jitsi.status.as_ref().is_some_and(|status| status.rolled_out.as_ref() == Some(&self.revision))
+    }
+
+    /// Returns the pods that belong to no shard.
+    fn shared_pods(&self) -> Vec<Pod> {
+        self.pods.iter().filter(|pod| !pod.labels().contains_key(SHARD_LABEL)).cloned().collect()
     }
 
     /// Returns what remains to be done in a shard, and whether that is blocked.

@@ -3,10 +3,10 @@
 use controller_objects::components::proxy::route_name;
 use serde_json::Value;
 
-use super::reconciler::JitsiReconciler;
+use super::observe::JitsiObservation;
 use crate::status::{Fact, kinds};
 
-impl JitsiReconciler<'_> {
+impl JitsiObservation {
     /// Returns the `RouteAccepted` condition, if the spec asks for an HTTPRoute.
     pub(super) fn route_condition(&self) -> Option<Fact> {
         self.model.edge.as_ref()?.gateway.as_ref()?;

@@ -1,23 +1,26 @@
 //! Copies settings whose change restarts no pod (`paused`, drain and scaling settings) from a Jitsi to all of its
 //! shards. This includes outdated shards, which otherwise keep their old template until they are replaced.
 
-use controller_api::{JitsiShard, JitsiShardSpec, MANAGER};
+use controller_api::{JitsiShard, JitsiShardSpec};
 use controller_objects::{build::signalling_revision, validate};
 use controller_plan::shards::{Action, Plan};
-use kube::{ResourceExt, api::Patch};
+use kube::ResourceExt;
 use serde_json::{Map, Value, json};
 
-use super::reconciler::JitsiReconciler;
-use crate::apply::{self, Refusals, patching, write};
+use super::observe::JitsiObservation;
+use crate::{
+    apply::{Target, Write},
+    reconcile::step::Step,
+};
 
 const DRAIN_SETTINGS: [&str; 3] = ["drainDeadline", "nodeDrainDeadline", "disableDisruptionBudgets"];
 const SCALED_COMPONENTS: [&str; 5] = ["jvb", "jibri", "sipJibri", "jigasi", "web"];
 const SCALING_SETTINGS: [&str; 5] = ["strategy", "replicas", "maxReplicas", "scaling", "scalingRule"];
 
-impl JitsiReconciler<'_> {
-    pub(super) async fn propagate_settings(&self, plan: &Plan) -> Result<(), apply::Error> {
+impl JitsiObservation {
+    pub(super) fn propagate_settings(&self, plan: &Plan) -> Step {
         let desired = json!(self.model.shard_spec(None));
-        let mut refusals = Refusals::default();
+        let mut writes = Vec::new();
 
         for shard in self.own_shards() {
             let name = shard.name_any();
@@ -33,12 +36,10 @@ impl JitsiReconciler<'_> {
                 continue;
             }
 
-            let spec = merge_patch(&current, &next);
-            let patch = Patch::Merge(json!({"metadata": {"resourceVersion": shard.resource_version()}, "spec": spec}));
-            let patched = async { self.shards().patch(&name, &patching(MANAGER), &patch).await };
-            refusals.keep(write(&self.context.leadership, &format!("patch JitsiShard {name}"), patched).await)?;
+            let patch = json!({"spec": merge_patch(&current, &next)});
+            writes.push(Write::merge("patch", Target::of(shard), patch).unless_changed(&shard.metadata));
         }
-        refusals.end()
+        Step::independent(writes)
     }
 
     /// Copies each component's scaling settings from `desired` to the shard's `spec`. Settings that depend on the rest
@@ -70,7 +71,7 @@ impl JitsiReconciler<'_> {
         let spec: JitsiShardSpec = serde_json::from_value(spec.clone()).ok()?;
         let shard = JitsiShard { metadata: shard.metadata.clone(), spec, status: None };
 
-        validate::shard(&shard, &self.context.defaults, None).ok().as_ref().map(signalling_revision)
+        validate::shard(&shard, &self.defaults, None).ok().as_ref().map(signalling_revision)
     }
 }
 

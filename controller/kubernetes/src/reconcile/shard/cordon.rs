@@ -1,15 +1,14 @@
 //! Finds a shard's pods on cordoned or unreachable nodes, and reports them in a condition.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use controller_objects::build::Component;
 use controller_plan::{cordon::Cordoned, shard::ComponentHealth, shards::NODE_INTERRUPTED};
-use jiff::Timestamp;
 use k8s_openapi::api::core::v1::Pod;
 
 use crate::{
     observe::PodView,
-    reconcile::{Context, nodes::NodeState},
+    reconcile::nodes::NodeState,
     status::{Fact, kinds},
 };
 
@@ -17,17 +16,13 @@ use crate::{
 /// they have the same disruption budget rule as Prosody.
 pub(super) const SIGNALLING: [Component; 3] = [Component::Prosody, Component::Visitors, Component::Jicofo];
 
-/// Returns which of the shard's web, Prosody and Jicofo pods run on cordoned nodes. Returns `None` if the controller is
-/// not allowed to read nodes.
-pub(super) async fn observe(context: &Context, pods: &[Pod], now: Timestamp) -> Option<Cordoned> {
+/// Returns which of the shard's web, Prosody and Jicofo pods run on cordoned nodes.
+pub(super) fn cordoned(pods: &[Pod], nodes: &BTreeMap<String, NodeState>) -> Cordoned {
     let scheduled = |component: Component| {
         let of_component = pods.iter().map(PodView).filter(move |pod| pod.component() == Some(component.as_str()));
         of_component.filter(|pod| !pod.is_deleting() && !pod.has_terminated()).filter_map(PodView::node_name)
     };
     let signalling = || SIGNALLING.into_iter().flat_map(&scheduled);
-
-    let names: Vec<&str> = signalling().chain(scheduled(Component::Web)).collect();
-    let nodes = context.fleet.nodes.states(&context.client, &names, now).await;
 
     let is_cordoned = |name: &&str| nodes.get(*name).is_some_and(|node| node.cordoned);
     let is_unreachable = |name: &&str| nodes.get(*name).is_some_and(NodeState::is_unreachable);
@@ -37,18 +32,15 @@ pub(super) async fn observe(context: &Context, pods: &[Pod], now: Timestamp) -> 
     let web_pods =
         scheduled(Component::Web).filter(|name| is_cordoned(name) || (has_prosody && is_unreachable(name))).count();
 
-    (!context.fleet.nodes.is_forbidden(now)).then(|| Cordoned {
+    Cordoned {
         signalling_nodes: signalling().filter(is_cordoned).map(str::to_owned).collect(),
         interrupted: signalling().any(|name| nodes.get(name).is_some_and(|node| node.interrupted)),
         web_pods: web_pods.try_into().unwrap_or_default(),
-    })
+    }
 }
 
-pub(super) async fn unreachable_nodes(context: &Context, pods: &[Pod]) -> BTreeSet<String> {
-    let names: Vec<_> = pods.iter().map(PodView).filter_map(PodView::node_name).collect();
-    let nodes = context.fleet.nodes.states(&context.client, &names, context.now()).await;
-
-    nodes.into_iter().filter_map(|(name, node)| node.is_unreachable().then_some(name)).collect()
+pub(super) fn unreachable_nodes(nodes: &BTreeMap<String, NodeState>) -> BTreeSet<String> {
+    nodes.iter().filter(|(_, node)| node.is_unreachable()).map(|(name, _)| name.clone()).collect()
 }
 
 /// Returns the unreachable node on which Prosody or Jicofo has failed. Terminating pods count too, because a

@@ -1,71 +1,79 @@
 //! Asks a proxy to move the rooms of a shard whose drain deadline has passed.
 
+use controller_api::JitsiShard;
 use controller_plan::{
     Note,
-    drain::{self, DrainInput, Outcome},
+    drain::{self, DrainInput},
 };
 use kube::{Resource, ResourceExt};
 
-use super::reconciler::ShardReconciler;
+use super::{decide::ShardWrites, observe::ShardObservation};
 use crate::{
     apply::{Error, command_pod},
-    kube_client::pass,
-    observe::{self, OwnerState, PodView},
+    observe::OwnerState,
+    reconcile::Context,
     status::{Fact, kinds, true_since},
 };
 
-impl ShardReconciler<'_> {
-    /// Extends an overdue `drain` while the proxies move the shard's rooms. Returns the `Evacuating` condition, which
-    /// records when the move was first requested.
-    pub(super) async fn evacuate(&self, drain: &mut Outcome, input: &DrainInput<'_>) -> Result<Option<Fact>, Error> {
-        let requested = true_since(&self.status.conditions, kinds::EVACUATING);
+/// A request that a proxy move the shard's rooms to other shards. Each reconcile repeats it, so the evacuation restarts
+/// on another proxy if the first one has terminated.
+pub(super) struct Evacuation {
+    rate: u64,
+    /// The addresses of the proxies, always in the same order, so that each reconcile asks the same one.
+    proxies: Vec<String>,
+    token: String,
+    /// What is written instead if the proxy refuses the request.
+    pub(super) if_refused: ShardWrites,
+}
 
-        if let Some((rate, meanwhile)) = drain::evacuation_since(requested, drain, input)
-            && self.request_evacuation(rate).await?
+impl ShardObservation {
+    /// Extends an overdue `drain` while the proxies move the shard's rooms. Returns the `Evacuating` condition, which
+    /// records when the move was first requested, and the rate to request now.
+    pub(super) fn plan_evacuation(
+        &self,
+        drain: &mut drain::Outcome,
+        input: &DrainInput<'_>,
+        can_evacuate: bool,
+    ) -> (Option<Fact>, Option<u64>) {
+        let requested = true_since(&self.status.conditions, kinds::EVACUATING);
+        let text = "The proxies were asked to move the remaining rooms to other shards.";
+        let condition = Fact::new(kinds::EVACUATING, true, "DrainDeadlineExceeded", text);
+
+        if can_evacuate
+            && matches!(self.owner, OwnerState::Alive(_))
+            && let Some((rate, meanwhile)) = drain::evacuation_since(requested, drain, input)
         {
             *drain = meanwhile;
-        } else if requested.is_none() || !drain.progress.is_over() {
-            return Ok(None);
+            return (Some(condition), Some(rate));
         }
-
-        let text = "The proxies were asked to move the remaining rooms to other shards.";
-        Ok(Some(Fact::new(kinds::EVACUATING, true, "DrainDeadlineExceeded", text)))
+        ((requested.is_some() && drain.progress.is_over()).then_some(condition), None)
     }
 
-    /// Requests that a proxy move the shard's rooms to other shards. Each reconcile repeats the request, so the
-    /// evacuation restarts on another proxy if the first one has terminated. Returns `false` if the rooms cannot be
-    /// moved, because the shard has no Jitsi or the proxy refused the request.
-    async fn request_evacuation(&self, rate: u64) -> Result<bool, Error> {
-        let OwnerState::Alive(jitsi) = &self.owner else { return Ok(false) };
-        pass::restart_if_cached().await;
+    pub(super) fn evacuation(&self, rate: u64, if_refused: ShardWrites) -> Evacuation {
+        let (proxies, token) = self.activity.proxy_access.clone();
+        Evacuation { rate, proxies, token, if_refused }
+    }
+}
 
-        let client = &self.context.client;
-        let shard = self.shard.name_any();
-        let namespace = self.shard.namespace().unwrap_or_default();
+impl Evacuation {
+    /// Returns `false` if a proxy refuses the request.
+    pub(super) async fn request(&self, context: &Context, shard: &JitsiShard) -> Result<bool, Error> {
+        let name = shard.name_any();
 
-        let token = observe::admin_token(client, &namespace, &jitsi.name).await?;
-
-        // The list is sorted by name, so each reconcile asks the same proxy.
-        let proxies = observe::proxy_pods(client, &namespace, &jitsi.name).await?;
-        for ip in proxies.iter().filter(|pod| PodView(pod).is_ready()).filter_map(|pod| PodView(pod).assigned_address())
-        {
-            let request = self.context.media.evacuate(ip, &token, &shard, rate);
-            let response = command_pod(&self.context.leadership, &format!("evacuate {shard}"), request).await?;
-
-            match response {
+        for ip in &self.proxies {
+            let request = context.pod_client.evacuate(ip, &self.token, &name, self.rate);
+            let (why, is_refused) = match command_pod(&context.leadership, &format!("evacuate {name}"), request).await? {
                 Ok(true) => return Ok(true),
-                Ok(false) => {
-                    self.report_failed_evacuation("the proxy refused the request").await;
-                    return Ok(false);
-                }
-                Err(error) => self.report_failed_evacuation(&format!("the proxy at {ip} failed: {error}")).await,
+                Ok(false) => ("the proxy refused the request".to_owned(), true),
+                Err(error) => (format!("the proxy at {ip} failed: {error}"), false),
+            };
+
+            let note = Note::warning("MoveFailed", format!("The rooms cannot be moved, because {why}."));
+            context.events.publish(&shard.object_ref(&()), &[note]).await;
+            if is_refused {
+                return Ok(false);
             }
         }
         Ok(true)
-    }
-
-    async fn report_failed_evacuation(&self, why: &str) {
-        let note = Note::warning("MoveFailed", format!("The rooms cannot be moved, because {why}."));
-        self.context.events.publish(&self.shard.object_ref(&()), &[note]).await;
     }
 }

@@ -10,13 +10,13 @@ use futures_util::future::join_all;
 use k8s_openapi::api::core::v1::ConfigMap;
 use kube::{
     Api, Client, ResourceExt,
-    api::{ListParams, Patch, PostParams},
+    api::{ApiResource, ListParams, ObjectMeta, PostParams},
     core::PartialObjectMeta,
 };
-use serde_json::{Value, json};
+use serde_json::json;
 
 use crate::{
-    apply::{self, patching, read, write},
+    apply::{self, Target, Write, read},
     reconcile::Context,
 };
 
@@ -26,47 +26,20 @@ pub(super) fn has_finalizer(finalizers: &[String]) -> bool {
 }
 
 /// Adds the drain finalizer, which keeps the shard until its last conference has ended.
-pub(super) async fn add_finalizer(context: &Context, shard: &JitsiShard) -> Result<(), apply::Error> {
+pub(super) fn add(shard: &JitsiShard) -> Write {
     let finalizers: Vec<_> = shard.finalizers().iter().cloned().chain([DRAIN_FINALIZER.to_owned()]).collect();
-    set(context, shard, shard.resource_version(), &finalizers).await
+    set(&shard.metadata, &finalizers).unless_changed(&shard.metadata)
 }
 
-/// Removes the drain finalizer. `version`, if given, is a resourceVersion precondition.
-pub(super) async fn remove_finalizer(
-    context: &Context,
-    shard: &impl ResourceExt,
-    version: Option<String>,
-) -> Result<(), apply::Error> {
+pub(super) fn remove(shard: &impl ResourceExt) -> Write {
     let left: Vec<_> = shard.finalizers().iter().filter(|one| *one != DRAIN_FINALIZER).cloned().collect();
-    set(context, shard, version, &left).await
+    set(shard.meta(), &left)
 }
 
-async fn set(
-    context: &Context,
-    shard: &impl ResourceExt,
-    version: Option<String>,
-    finalizers: &[String],
-) -> Result<(), apply::Error> {
-    let api: Api<PartialObjectMeta<JitsiShard>> =
-        Api::namespaced(context.client.clone(), &shard.namespace().unwrap_or_default());
-    let patch = Patch::Merge(document(version, finalizers));
-    let params = patching(MANAGER);
-    let name = shard.name_any();
-
-    match write(&context.leadership, "write the finalizers", api.patch(&name, &params, &patch)).await {
-        Ok(_) => Ok(()),
-        Err(error) if error.is_not_found() => Ok(()),
-        Err(error) => Err(error),
-    }
-}
-
-fn document(version: Option<String>, finalizers: &[String]) -> Value {
-    let mut patch = json!({"metadata": {"finalizers": finalizers}});
-    // The API server rejects a null resourceVersion, so omit the field.
-    if let Some(version) = version {
-        patch["metadata"]["resourceVersion"] = json!(version);
-    }
-    patch
+fn set(shard: &ObjectMeta, finalizers: &[String]) -> Write {
+    let target = Target::new(ApiResource::erase::<JitsiShard>(&()), shard);
+    let patch = json!({"metadata": {"finalizers": finalizers}});
+    Write::merge("write the finalizers of", target, patch).ignoring(apply::Error::is_not_found)
 }
 
 /// Returns whether the namespace is terminating. The check creates a ConfigMap as a dry run, which the API server
@@ -96,19 +69,8 @@ pub async fn release_shards_if_terminating(context: &Context, namespace: &str) -
 
     let api: Api<PartialObjectMeta<JitsiShard>> = Api::namespaced(context.client.clone(), namespace);
     let all = read("list the JitsiShards", api.list(&ListParams::default())).await?.items;
-    let held = all.iter().filter(|shard| has_finalizer(shard.finalizers()));
     // No precondition: remove the finalizers even if the shards have changed.
-    join_all(held.map(|shard| remove_finalizer(context, shard, None))).await.into_iter().collect()
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn resource_version_is_omitted_without_precondition() {
-        assert_eq!(document(None, &[]), json!({"metadata": {"finalizers": []}}));
-        let one = document(Some("7".to_owned()), &["x".to_owned()]);
-        assert_eq!(one, json!({"metadata": {"finalizers": ["x"], "resourceVersion": "7"}}));
-    }
+    let writes: Vec<_> = all.iter().filter(|shard| has_finalizer(shard.finalizers())).map(remove).collect();
+    let results = join_all(writes.iter().map(|write| write.send(&context.client, &context.leadership))).await;
+    results.into_iter().try_for_each(|result| result.map(drop))
 }

@@ -8,15 +8,15 @@ use controller_objects::{
         signalling_revision,
     },
     model::ShardModel,
-    validate::{self, DependencyKind},
+    validate::{self, Defaults, DependencyKind},
 };
 use k8s_openapi::api::core::v1::{PodSpec, Secret};
-use kube::{Api, ResourceExt};
+use kube::ResourceExt;
 
-use super::reconciler::ShardReconciler;
+use super::observe::ShardObservation;
 use crate::{
-    apply::{Error, read},
-    kube_client::pass,
+    apply::Error,
+    kube_client::reader::Reader,
     observe,
 };
 
@@ -33,9 +33,9 @@ enum Origin {
     Sibling,
 }
 
-impl ShardReconciler<'_> {
+impl ShardObservation {
     /// Returns the login values with which the shard runs, or `None` if no valid ones are available.
-    pub(super) async fn read_login_values(&self) -> Result<Option<LoginValues>, Error> {
+    pub(super) async fn read_login_values(&self, reader: &Reader, defaults: &Defaults) -> Result<Option<LoginValues>, Error> {
         let Some(model) = &self.model else { return Ok(None) };
 
         // A shard that copies an outdated one needs the values that the source had at that time.
@@ -51,45 +51,29 @@ impl ShardReconciler<'_> {
                     Some(own) => Some(own.data.unwrap_or_default()),
                     None => {
                         is_complete = false;
-                        self.fetch(model, &source, origin).await?
+                        fetch(reader, model, &source, origin).await?
                     }
                 };
                 values.push((source, data));
             }
 
             let values = LoginValues(values);
-            if (is_complete && self.rejection.is_none()) || self.is_valid(model, &values).await? {
+            if (is_complete && self.rejection.is_none()) || self.is_valid(reader, defaults, model, &values).await? {
                 return Ok(Some(values));
             }
         }
         Ok(None)
     }
 
-    async fn fetch(&self, model: &ShardModel, source: &Source, origin: Origin) -> Result<Option<Data>, Error> {
-        let client = &self.context.client;
-
-        if let (Origin::Sibling, Some(jitsi)) = (origin, &model.jitsi) {
-            let secrets: Api<Secret> = Api::namespaced(client.clone(), &model.namespace);
-            let selector = format!("{JITSI_LABEL}={jitsi},app.kubernetes.io/component={}", login::COMPONENT);
-            let copies = read("list the copies of login values", pass::list(&secrets, &selector)).await?;
-
-            if let Some(copy) = copies.into_iter().find(|copy| source.is_copied_in(copy)) {
-                return Ok(Some(copy.data.unwrap_or_default()));
-            }
-        }
-
-        Ok(observe::data(client, &model.namespace, kind(source), &source.name).await?.map(|(_, data)| data))
-    }
-
     /// Validates the spec with exactly these values, because the sources may have changed since it was last validated.
-    async fn is_valid(&self, model: &ShardModel, values: &LoginValues) -> Result<bool, Error> {
+    async fn is_valid(&self, reader: &Reader, defaults: &Defaults, model: &ShardModel, values: &LoginValues) -> Result<bool, Error> {
         let dependencies = validate::dependencies(&self.shard.spec.template);
-        let mut existing = observe::existing(&self.context.client, &model.namespace, &dependencies).await?;
+        let mut existing = observe::existing(reader, &model.namespace, &dependencies).await?;
         for (source, data) in &values.0 {
             let Some(data) = data else { continue };
 
             // The source can have further keys that the spec needs, such as passwords.
-            let found = observe::data(&self.context.client, &model.namespace, kind(source), &source.name).await?;
+            let found = observe::data(reader, &model.namespace, kind(source), &source.name).await?;
             let data = source.restore(data, found.map(|(_, data)| data).unwrap_or_default());
 
             existing.variables.remove(&(kind(source), source.name.clone()));
@@ -99,7 +83,7 @@ impl ShardReconciler<'_> {
         }
 
         // Other problems keep a shard from being created, but not from being repaired.
-        let Err(invalid) = validate::shard(&self.shard, &self.context.defaults, Some(&existing)) else {
+        let Err(invalid) = validate::shard(&self.shard, defaults, Some(&existing)) else {
             return Ok(true);
         };
         let breaks_login = invalid.0.iter().any(|problem| LOGIN_PATHS.contains(&problem.path.as_str()));
@@ -144,6 +128,19 @@ impl ShardReconciler<'_> {
         let live = self.live.get(&workload.kind(), workload.name())?;
         serde_json::from_value(live.data["spec"]["template"]["spec"].clone()).ok()
     }
+}
+
+async fn fetch(reader: &Reader, model: &ShardModel, source: &Source, origin: Origin) -> Result<Option<Data>, Error> {
+    if let (Origin::Sibling, Some(jitsi)) = (origin, &model.jitsi) {
+        let selector = format!("{JITSI_LABEL}={jitsi},app.kubernetes.io/component={}", login::COMPONENT);
+        let copies = reader.list(&reader.api::<Secret>(&model.namespace), &selector).await?;
+
+        if let Some(copy) = copies.into_iter().find(|copy| source.is_copied_in(copy)) {
+            return Ok(Some(copy.data.unwrap_or_default()));
+        }
+    }
+
+    Ok(observe::data(reader, &model.namespace, kind(source), &source.name).await?.map(|(_, data)| data))
 }
 
 fn kind(source: &Source) -> DependencyKind {

@@ -1,22 +1,23 @@
-//! Builds and writes the objects of a shard.
+//! Builds the objects of a shard, and decides which of them are written. No I/O.
 
-use controller_api::{GroupKind, MANAGER, SHARD_CREATED, SHARD_LABEL, SHARD_STATE_LABEL, ShardState};
+use controller_api::{GroupKind, SHARD_CREATED, SHARD_STATE_LABEL, ShardState};
 use controller_objects::{
     build::{self, Component, Secrets, ShardInput, ShardObjects, login, name},
     model::{ShardModel, Strategy},
 };
 use controller_plan::shard::Signalling;
-use kube::{Api, ResourceExt, api::Patch};
+use k8s_openapi::api::core::v1::Service;
+use kube::ResourceExt;
 use serde_json::json;
 
-use super::{cordon::SIGNALLING, reconciler::ShardReconciler, web_scaling};
+use super::{cordon::SIGNALLING, observe::ShardObservation, web_scaling};
 use crate::{
-    apply::{self, apply, ownership, patching, prune, write},
+    apply::{self, Target, Write, ownership},
     observe::{PodView, rollout::blocking_pods},
-    reconcile::{Error, disruption, groups::balancer::delete_if_unused, retained},
+    reconcile::{disruption, groups::balancer::delete_if_unused, retained, step::Step},
 };
 
-impl ShardReconciler<'_> {
+impl ShardObservation {
     /// Returns the desired objects, or `None` if the shard has no valid spec, neither a current nor an earlier one.
     pub(super) fn desired_objects(&self, state: Option<ShardState>) -> Option<Box<ShardObjects>> {
         let model = &*web_scaling::with_current_replicas(self.model.as_ref()?, &self.live);
@@ -36,7 +37,7 @@ impl ShardReconciler<'_> {
             self.read_passwords_from_copy(&mut objects, model);
         }
         if !model.web.external_scaling {
-            let cordoned = self.observation.cordoned.as_ref().map_or(0, |cordoned| cordoned.web_pods);
+            let cordoned = self.activity.cordoned.as_ref().map_or(0, |cordoned| cordoned.web_pods);
             build::add_web_replicas(&mut objects.web, cordoned);
         }
 
@@ -64,19 +65,19 @@ impl ShardReconciler<'_> {
         }
     }
 
-    pub(super) async fn write_objects(
+    pub(super) fn object_writes(
         &self,
         objects: Option<Box<ShardObjects>>,
         state: Option<ShardState>,
         signalling: &Signalling,
-    ) -> Result<(), Error> {
-        let context = self.context;
-        let name = self.shard.name_any();
+    ) -> Step {
+        let (Some(model), Some(mut objects)) = (&self.model, objects) else {
+            return Step::sequence(self.publish_state(state));
+        };
 
-        let (Some(model), Some(mut objects)) = (&self.model, objects) else { return self.publish_state(state).await };
+        let mut steps = Vec::new();
         if model.web.external_scaling {
-            let model = web_scaling::with_current_replicas(model, &self.live);
-            web_scaling::release_replicas(context, &model, &self.live, &mut objects.web).await?;
+            steps.extend(web_scaling::release_replicas(model, &self.live, &mut objects.web));
         }
 
         let is_held = matches!(signalling, Signalling::Hold(_));
@@ -105,38 +106,31 @@ impl ShardReconciler<'_> {
             due.retain(|object| !login::is_login_workload(object));
         }
 
-        let client = &context.client;
-        let leadership = &context.leadership;
-        ownership::adopt_all(client, leadership, &model.owner, &self.live, &kept).await?;
-        let written = apply(client, leadership, &self.live, &due).await?;
+        steps.push(Step::sequence(ownership::adopt_all(&model.owner, &self.live, &kept)));
+        steps.push(Step::Apply(apply::changes(&self.live, &due)));
 
-        let mut deleted = 0;
+        let mut writes = Vec::new();
         if !is_held && !lacks_login {
             let mut in_use = Vec::from_iter(self.old_bridges(model));
-            if self.observation.shard_pods.recordings > 0 {
+            if self.activity.shard_pods.recordings > 0 {
                 in_use.extend(retained::objects(&self.live));
             }
             kept.extend(&in_use);
 
-            let scope = (model.namespace.as_str(), name.as_str(), &*format!("{SHARD_LABEL}={name}"));
-            delete_if_unused(context, &self.live, &kept, scope).await?;
-            deleted = prune(client, leadership, &self.live, &model.owner.uid, &kept).await?;
-            for pod in blocking_pods(&self.live, &self.observation.pods) {
-                apply::delete_pod(client, leadership, pod).await?;
-            }
+            writes.extend(delete_if_unused(&self.live, &kept, &model.name, &self.activity.pods));
+            writes.extend(apply::prune(&self.live, &model.owner.uid, &kept));
+            writes.extend(blocking_pods(&self.live, &self.activity.pods).into_iter().map(apply::delete_pod));
         }
 
-        let evictable = if self.eviction().is_refused() { None } else { self.observation.cordoned.as_ref() };
-        let pods = self.observation.pods.iter().map(PodView);
+        let evictable = if self.eviction().is_refused() { None } else { self.activity.cordoned.as_ref() };
+        let pods = self.activity.pods.iter().map(PodView);
         for pod in pods.filter(|pod| SIGNALLING.iter().any(|one| pod.component() == Some(one.as_str()))) {
             let may_leave = evictable.zip(pod.node_name()).is_some_and(|(on, node)| on.signalling_nodes.contains(node));
-            disruption::allow(context, pod.0, may_leave).await?;
+            writes.extend(disruption::allow(pod.0, may_leave));
         }
 
-        if written + deleted > 0 {
-            tracing::info!(shard = name, written, deleted, "applied changes");
-        }
-        Ok(())
+        steps.push(Step::sequence(writes));
+        Step::Sequence(steps)
     }
 
     /// Returns the bridge DaemonSet of an earlier strategy if that workload must still be kept. The
@@ -157,19 +151,10 @@ impl ShardReconciler<'_> {
 
     /// Updates only the web Service's state label, which the proxies read. This is used for a shard without any valid
     /// spec, whose objects cannot be built.
-    async fn publish_state(&self, state: Option<ShardState>) -> Result<(), Error> {
-        let service = name(&self.shard.name_any(), Component::Web);
-        let (Some(state), true) = (state, self.live.get("Service", &service).is_some()) else { return Ok(()) };
-        if self.published_state == Some(state) {
-            return Ok(());
-        }
+    fn publish_state(&self, state: Option<ShardState>) -> Option<Write> {
+        let service: Service = self.live.typed("Service", &name(&self.shard.name_any(), Component::Web))?;
+        let patch = json!({"metadata": {"labels": {SHARD_STATE_LABEL: state?.as_str()}}});
 
-        let api: Api<k8s_openapi::api::core::v1::Service> =
-            Api::namespaced(self.context.client.clone(), &self.shard.namespace().unwrap_or_default());
-        let patch = Patch::Merge(json!({"metadata": {"labels": {SHARD_STATE_LABEL: state.as_str()}}}));
-        let params = patching(MANAGER);
-        let patched = api.patch(&service, &params, &patch);
-        write(&self.context.leadership, "label the web Service", patched).await?;
-        Ok(())
+        (self.published_state != state).then(|| Write::merge("label", Target::of(&service), patch))
     }
 }

@@ -13,10 +13,9 @@ use controller_plan::{
 use jiff::Timestamp;
 use kube::ResourceExt;
 
-use super::{observation, reconciler::ShardReconciler, visitors::VisitorNodes};
+use super::{observe::ShardObservation, visitors::VisitorNodes};
 use crate::{
     observe::OwnerState,
-    reconcile::Error,
     status::{Fact, kinds, true_since},
 };
 
@@ -29,16 +28,17 @@ pub(super) struct ShardPlan {
     pub(super) drain: drain::Outcome,
     /// The condition that reports an evacuation, if one has been requested.
     pub(super) evacuation: Option<Fact>,
+    /// The rate at which the proxies are asked to move the rooms now.
+    pub(super) evacuation_rate: Option<u64>,
     pub(super) signalling: Signalling,
     pub(super) visitor_nodes: Option<VisitorNodes>,
     /// The state to publish to the proxies, or `None` if they are not to know the shard.
     pub(super) state: Option<ShardState>,
 }
 
-impl ShardReconciler<'_> {
-    /// Plans the shard. After the drain deadline, this also asks the proxies to evacuate it, because the plan depends on
-    /// their response.
-    pub(super) async fn plan(&self) -> Result<ShardPlan, Error> {
+impl ShardObservation {
+    /// Plans the shard. `can_evacuate` is whether the proxies would accept a request to move its rooms.
+    pub(super) fn plan(&self, can_evacuate: bool) -> ShardPlan {
         let is_paused = self.is_paused();
         let input = self.drain_input();
 
@@ -47,22 +47,31 @@ impl ShardReconciler<'_> {
         } else {
             drain::evaluate(self.drain_state(), &input)
         };
-        let evacuation = self.evacuate(&mut drain, &input).await?;
+        let (evacuation, evacuation_rate) = self.plan_evacuation(&mut drain, &input, can_evacuate);
 
         let signalling = self.signalling(input.announced);
         let visitor_nodes = self.visitor_nodes(signalling == Signalling::Apply && !is_paused);
-        let view = self.view(&input, visitor_nodes.as_ref()).await?;
+        let view = self.view(&input, visitor_nodes.as_ref());
 
         let is_standing_by = view.standby && !view.draining && !is_paused && view.is_up();
         if is_standing_by {
-            drain.progress = drain::standing_by(&input, self.observation.shard_pods.recordings);
+            drain.progress = drain::standing_by(&input, self.activity.shard_pods.recordings);
         }
 
         // A shard that was never published to the proxies does not need a state label while it is being removed.
         let state = if view.draining && !input.announced { None } else { drain.state().or(shard::state(&view)) };
 
-        tracing::debug!(shard = self.shard.name_any(), ?state, ?view, drain = ?drain.progress, ?signalling, "planned");
-        Ok(ShardPlan { view, drain, evacuation, signalling, visitor_nodes, state })
+        ShardPlan { view, drain, evacuation, evacuation_rate, signalling, visitor_nodes, state }
+    }
+
+    /// Returns whether the plan can depend on whether other shards could take this shard's rooms.
+    pub(super) fn depends_on_alternatives(&self) -> bool {
+        let drain = self.drain_input();
+        if self.activity.health.all() {
+            !drain.announced && self.lacks_recorder()
+        } else {
+            self.published_state.is_some() && !drain.wanted
+        }
     }
 
     pub(super) fn is_deleting(&self) -> bool {
@@ -82,28 +91,28 @@ impl ShardReconciler<'_> {
     }
 
     fn drain_input(&self) -> DrainInput<'_> {
-        let now = self.context.now();
+        let now = self.now;
 
         DrainInput {
             wanted: !self.is_paused() && (self.shard.spec.drain || self.is_deleting()),
             told: self.published_state,
             announced: !self.is_dismantled() && (self.published_state.is_some() || self.status.state.is_some()),
             deadline: self.drain_deadline(now),
-            reports: self.observation.reports.as_ref(),
+            reports: self.activity.reports.as_ref(),
             now,
         }
     }
 
-    async fn view(&self, drain: &DrainInput<'_>, visitor_nodes: Option<&VisitorNodes>) -> Result<View, Error> {
+    fn view(&self, drain: &DrainInput<'_>, visitor_nodes: Option<&VisitorNodes>) -> View {
         let mut view = View {
-            answers: self.observation.health,
+            answers: self.activity.health,
             told: self.published_state,
-            silent_since: self.observation.silent_since,
-            occupied: self.observation.occupied,
-            bridges_run: self.observation.bridges_run,
-            bridges_stopping: self.observation.stopping_bridges > 0,
+            silent_since: self.activity.silent_since,
+            occupied: self.activity.occupied,
+            bridges_run: self.activity.bridges_run,
+            bridges_stopping: self.activity.stopping_bridges > 0,
             awaits_visitor_nodes: !drain.announced
-                && (visitor_nodes.is_some_and(|nodes| !nodes.all_ready()) || self.awaits_recorder().await?),
+                && (visitor_nodes.is_some_and(|nodes| !nodes.all_ready()) || self.awaits_recorder()),
             elsewhere: true,
             draining: drain.wanted,
             standby: self.shard.spec.standby,
@@ -118,21 +127,21 @@ impl ShardReconciler<'_> {
             // once the shard counts as lost.
             view.elsewhere = Health::of(&self.shard, view.now) == Health::Lost;
         } else if shard::state(&view) != shard::state(&View { elsewhere: false, ..view }) {
-            view.elsewhere = !observation::alternatives(self.context, &self.shard).await?.is_empty();
+            view.elsewhere = !self.alternatives.is_empty();
         }
-        Ok(view)
+        view
     }
 
     /// Returns whether the shard no longer runs and cannot be rebuilt from its spec, so that there is nothing to drain.
     /// This happens when deleting a namespace removes the Secret that the spec refers to.
     fn is_dismantled(&self) -> bool {
         let service = name(&self.shard.name_any(), Component::Web);
-        self.rejection.is_some() && self.observation.health.none() && self.live.get("Service", &service).is_none()
+        self.rejection.is_some() && self.activity.health.none() && self.live.get("Service", &service).is_none()
     }
 
     fn drain_deadline(&self, now: Timestamp) -> Duration {
         let Some(model) = &self.model else { return FALLBACK_DRAIN_DEADLINE };
-        let cordoned = self.observation.cordoned.as_ref().filter(|cordoned| !cordoned.signalling_nodes.is_empty());
+        let cordoned = self.activity.cordoned.as_ref().filter(|cordoned| !cordoned.signalling_nodes.is_empty());
         let of_node = cordoned.and_then(|cordoned| node_deadline(cordoned.interrupted, model.node_drain_deadline));
         let Some(of_node) = of_node else { return model.drain_deadline };
 
@@ -167,7 +176,7 @@ impl ShardReconciler<'_> {
         // A standalone shard without any ready workload has nothing to interrupt. A Jitsi's shard still keeps what has
         // worked, because it may only be restarting, and is replaced otherwise.
         let owned = model.graceful_upgrade && matches!(self.owner, OwnerState::Alive(_));
-        let is_stopped = !owned && self.observation.health.none();
+        let is_stopped = !owned && self.activity.health.none();
 
         shard::signalling(&Change {
             running: if is_stopped { None } else { running.as_deref() },
@@ -175,7 +184,7 @@ impl ShardReconciler<'_> {
             at_once: (!model.graceful_upgrade && !has_same_spec) || self.is_restart_requested(),
             owned,
             announced,
-            conferences: self.observation.reports.as_ref().map(|reports| &reports.conferences),
+            conferences: self.activity.reports.as_ref().map(|reports| &reports.conferences),
         })
     }
 }

@@ -1,16 +1,13 @@
 //! Reports whether a request to record would succeed on a shard, and keeps rooms away from a new shard until it would.
 
-use controller_api::{GroupKind, Jitsi};
+use controller_api::GroupKind;
 use controller_plan::{
     capacity::GIVING_WAY,
     recording::{self, Recording},
 };
-use kube::{Api, ResourceExt, core::DeserializeGuard};
 
-use super::{observation, reconciler::ShardReconciler};
+use super::observe::ShardObservation;
 use crate::{
-    apply::{self, read},
-    kube_client::pass,
     observe::{
         OwnerState, PodView,
         placement::{exceeds_quota, lacks_capacity},
@@ -19,11 +16,11 @@ use crate::{
     status::{Fact, kinds, true_since},
 };
 
-impl ShardReconciler<'_> {
+impl ShardObservation {
     /// Returns the `RecordersAvailable` condition.
     pub(super) fn recorders_condition(&self) -> Fact {
         let unavailable = |reason, text: &str| Fact::new(kinds::RECORDERS, false, reason, text);
-        let pods = || self.observation.pods.iter().filter(|pod| !holds_recording(pod) && !PodView(pod).is_deleting());
+        let pods = || self.activity.pods.iter().filter(|pod| !holds_recording(pod) && !PodView(pod).is_deleting());
 
         if let Some(advice) = pods().find_map(site_advice) {
             return unavailable(recording::SITE_UNREACHABLE, &format!("Recordings will fail: {advice}."));
@@ -31,7 +28,7 @@ impl ShardReconciler<'_> {
         if self.model.as_ref().is_none_or(|model| model.recorders.is_none()) {
             return Fact::new(kinds::RECORDERS, true, recording::NOT_WANTED, "Recording is disabled.");
         }
-        if let Some(node) = &self.observation.unreachable_node {
+        if let Some(node) = &self.activity.unreachable_node {
             return unavailable("NodeUnreachable", &format!("The shard's node {node} is unreachable."));
         }
         let Some(group) = self.status_groups().find(|group| group.kind == GroupKind::Jibri) else {
@@ -59,26 +56,25 @@ impl ShardReconciler<'_> {
         }
     }
 
+    /// Returns whether the shard could host meetings, but not record them.
+    pub(super) fn lacks_recorder(&self) -> bool {
+        self.activity.health.all() && recording::is_failure(self.recorders_condition().reason)
+    }
+
     /// Returns whether this new shard cannot record yet, and its Jitsi has enough other shards that can wait for it.
-    pub(super) async fn awaits_recorder(&self) -> Result<bool, apply::Error> {
-        let OwnerState::Alive(owner) = &self.owner else { return Ok(false) };
-        if !self.observation.health.all() || !recording::is_failure(self.recorders_condition().reason) {
-            return Ok(false);
+    pub(super) fn awaits_recorder(&self) -> bool {
+        let OwnerState::Alive(jitsi) = &self.owner else { return false };
+        if !self.lacks_recorder() {
+            return false;
         }
 
-        let api: Api<DeserializeGuard<Jitsi>> =
-            Api::namespaced(self.context.client.clone(), &self.shard.namespace().unwrap_or_default());
-        let all = read("list the Jitsis", pass::list(&api, "")).await?;
-        let jitsi = all.into_iter().filter_map(|jitsi| jitsi.0.ok()).find(|jitsi| jitsi.name_any() == owner.name);
-        let Some(status) = jitsi.and_then(|jitsi| jitsi.status) else { return Ok(false) };
-
-        let mut others = observation::alternatives(self.context, &self.shard).await?;
+        let mut others = Vec::from_iter(&self.alternatives);
         others.retain(|other| {
             other.status.iter().all(|status| true_since(&status.conditions, kinds::CORDONED).is_none())
         });
 
-        let has_enough = status.desired_shards.is_some_and(|desired| others.len() >= desired.unsigned_abs() as usize);
-        let is_urgent = !has_enough || true_since(&status.conditions, kinds::OUTDATED_LOGIN).is_some();
-        Ok(!is_urgent && others.iter().any(|other| Recording::of(other, self.context.now()).is_established))
+        let has_enough = jitsi.desired_shards.is_some_and(|desired| others.len() as u64 >= desired);
+        let is_urgent = !has_enough || jitsi.has_outdated_login;
+        !is_urgent && others.iter().any(|other| Recording::of(other, self.now).is_established)
     }
 }

@@ -19,7 +19,7 @@ use controller_plan::{
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use kube::ResourceExt;
 
-use super::{cordon, observation, planning::ShardPlan, reconciler::ShardReconciler};
+use super::{activity, cordon, planning::ShardPlan, observe::ShardObservation};
 use crate::{
     apply::drift,
     observe::{self, OwnerState, PodView, rollout::Rollout},
@@ -27,13 +27,13 @@ use crate::{
     status::{self, ADDITIONAL_PORTS, Fact, Readiness, find, kinds, new_stall, new_warnings, warnings},
 };
 
-impl ShardReconciler<'_> {
+impl ShardObservation {
     pub(super) fn status(&self, plan: &ShardPlan, rollout: &Rollout) -> ShardStatus {
         let ShardPlan { view, drain, signalling: held, state, .. } = plan;
         let visitor_nodes = plan.visitor_nodes.as_ref();
 
         let name = self.shard.name_any();
-        let counts = |kind, component| observation::counts(&self.status, &self.live, &name, kind, component);
+        let counts = |kind, component| activity::counts(&self.status, &self.live, &name, kind, component);
         let bridges = counts(GroupKind::Jvb, Component::Jvb);
         let recorders = counts(GroupKind::Jibri, Component::Jibri);
 
@@ -46,8 +46,7 @@ impl ShardReconciler<'_> {
             Progress::Idle => None,
         };
 
-        let refusal = self.context.fleet.refused_shards.get(&self.shard.uid().unwrap_or_default());
-        let refusal = if matches!(phase, Phase::Ready | Phase::Spare) { refusal } else { None };
+        let refusal = if matches!(phase, Phase::Ready | Phase::Spare) { self.refused_by_proxies.clone() } else { None };
         if refusal.is_some() {
             phase = Phase::Degraded;
             waiting_for.clone_from(&refusal);
@@ -85,7 +84,7 @@ impl ShardReconciler<'_> {
             waiting_for = Some(rejection.waiting_for());
         }
 
-        let reports = self.observation.reports.as_ref();
+        let reports = self.activity.reports.as_ref();
         let max_of_proxies = |count: fn(&drain::ProxyShard) -> u64| {
             let reports = reports.filter(|reports| reports.proxies.iter().any(|proxy| proxy.ready))?;
             let responses: Option<Vec<_>> =
@@ -111,8 +110,8 @@ impl ShardReconciler<'_> {
             waiting_for,
             region: self.model.as_ref().map(|model| model.region.clone()).or_else(|| self.status.region.clone()),
             conferences: reports.and_then(|reports| i64::try_from(*reports.conferences.as_ref().ok()?).ok()),
-            people: reports.and(self.observation.participants).and_then(|people| people.try_into().ok()),
-            visitors: reports.and(visitor_nodes).and(self.observation.visitors).and_then(|all| all.try_into().ok()),
+            people: reports.and(self.activity.participants).and_then(|people| people.try_into().ok()),
+            visitors: reports.and(visitor_nodes).and(self.activity.visitors).and_then(|all| all.try_into().ok()),
             rooms: max_of_proxies(|shard| shard.rooms),
             tunnels: max_of_proxies(|shard| shard.tunnels),
             bridges,
@@ -135,7 +134,7 @@ impl ShardReconciler<'_> {
     /// If the shard is on a cordoned node, extends the `waiting_for` message with the reason why `kubectl drain` is
     /// blocked.
     fn with_cordon(&self, waiting_for: Option<String>, drain: &Progress) -> Option<String> {
-        let Some(nodes) = self.observation.cordoned.as_ref().and_then(Cordoned::describe) else { return waiting_for };
+        let Some(nodes) = self.activity.cordoned.as_ref().and_then(Cordoned::describe) else { return waiting_for };
         match (waiting_for, &self.owner) {
             (Some(what), _) => Some(format!("{what} (the shard is on {nodes})")),
             (None, _) if drain.is_over() || !self.eviction().is_refused() => None,
@@ -178,7 +177,7 @@ impl ShardReconciler<'_> {
 
         let signalling = if view.answers.signalling() {
             Fact::new(kinds::SIGNALLING, true, "Answers", "Web, Prosody and Jicofo have ready pods.")
-        } else if self.observation.unreachable_node.is_some() {
+        } else if self.activity.unreachable_node.is_some() {
             Fact::new(kinds::SIGNALLING, false, NODE_UNREACHABLE, waiting_message())
         } else {
             Fact::new(kinds::SIGNALLING, false, "NoAnswer", waiting_message())
@@ -215,19 +214,19 @@ impl ShardReconciler<'_> {
         let bridges = self.bridges(bridges);
         let of_spec = self.model.iter().flat_map(|model| model.warnings.clone());
         let warned = warnings(&of_spec.chain(self.drift_warnings()).collect::<Vec<_>>());
-        let cordoned = cordon::condition(self.observation.cordoned.as_ref());
+        let cordoned = cordon::condition(self.activity.cordoned.as_ref());
 
         [available, signalling, bridges, self.recorders_condition(), limited, cordoned, progressing, paused]
             .into_iter()
             .chain(self.capacity_condition())
-            .chain(recordings::condition(&self.observation.pods, self.context.now()))
+            .chain(recordings::condition(&self.activity.pods, self.now))
             .chain(warned)
             .collect()
     }
 
     /// Returns the `BridgesAvailable` condition, with the number of bridges.
     fn bridges(&self, counts: Option<&Counts>) -> Fact {
-        let bridges = &self.observation.bridges;
+        let bridges = &self.activity.bridges;
         let number = bridges.number();
         let wanted = bridges.wanted.unwrap_or_default();
 
@@ -269,7 +268,7 @@ impl ShardReconciler<'_> {
     /// Lists the host ports of the bridges, unless they all have the configured port.
     fn additional_ports(&self) -> Option<String> {
         let configured = self.model.as_ref()?.bridges.port;
-        let scheduled = self.observation.pods.iter().map(PodView).filter(|pod| pod.node_name().is_some());
+        let scheduled = self.activity.pods.iter().map(PodView).filter(|pod| pod.node_name().is_some());
         let ports: BTreeSet<_> = scheduled.filter_map(PodView::media_host_port).collect();
 
         let names: Vec<_> = ports.iter().map(i32::to_string).collect();
@@ -278,9 +277,9 @@ impl ShardReconciler<'_> {
 
     /// Describes the components that participants need and that are not ready, with the cause that Kubernetes reports.
     pub(super) fn missing(&self) -> String {
-        let health = self.observation.health;
+        let health = self.activity.health;
         if health.all() && self.visitor_nodes(true).is_none_or(|nodes| nodes.all_ready()) {
-            return format!("a recorder to be available{}", self.observation.shard_pods.reasons(["jibri"].into_iter()));
+            return format!("a recorder to be available{}", self.activity.shard_pods.reasons(["jibri"].into_iter()));
         }
         if health.all() {
             return format!("every visitor node to have a ready pod{}", self.why_no_visitor_node());
@@ -288,10 +287,10 @@ impl ShardReconciler<'_> {
 
         let mut why = if health.signalling() {
             self.why_no_bridge()
-        } else if let Some(node) = &self.observation.unreachable_node {
+        } else if let Some(node) = &self.activity.unreachable_node {
             format!(" (the node {node} is unreachable)")
         } else {
-            self.observation.shard_pods.reasons(health.absent())
+            self.activity.shard_pods.reasons(health.absent())
         };
 
         if why.is_empty() {
@@ -303,18 +302,18 @@ impl ShardReconciler<'_> {
     }
 
     fn why_no_bridge(&self) -> String {
-        let shard_pods = &self.observation.shard_pods;
+        let shard_pods = &self.activity.shard_pods;
         if shard_pods.bridges > 0 {
             return " (running, but not registered with Jicofo)".to_owned();
         }
 
         let uses_machines = self.model.as_ref().is_some_and(|model| model.outside.is_some());
-        if uses_machines && self.observation.bridges.wanted == Some(0) {
+        if uses_machines && self.activity.bridges.wanted == Some(0) {
             let advice = "spec.outside.from must include the machines, and the nodes that forward their connections";
             return format!(" (none has connected from outside the cluster; {advice})");
         }
 
-        let stopping = self.observation.stopping_bridges;
+        let stopping = self.activity.stopping_bridges;
         let stopping = (stopping > 0).then(|| format!("{} shutting down", count(stopping, "bridge")));
         // If no bridge pod could be created, no pod reports a cause, so fall back to the bridge group's status.
         let group = self.status_groups().find(|group| group.kind == GroupKind::Jvb);

@@ -8,10 +8,10 @@ use controller_objects::{
 use controller_plan::shard::Signalling;
 use k8s_openapi::api::apps::v1::Deployment;
 
-use super::reconciler::ShardReconciler;
+use super::observe::ShardObservation;
 use crate::observe::rollout::Rollout;
 
-impl ShardReconciler<'_> {
+impl ShardObservation {
     /// Returns the steps that remain until the current spec is rolled out.
     ///
     /// Once the status records the current revision as rolled out, only a rejected write or a deferred restart of
@@ -20,11 +20,7 @@ impl ShardReconciler<'_> {
         let mut rollout = Rollout::default();
         let (Some(model), Some(objects)) = (&self.model, objects) else { return rollout };
 
-        let refusals = &self.context.fleet.refusals;
-        let uid = &model.owner.uid;
-        let now = self.context.now();
-
-        if let Some(obstacle) = refusals.of_objects(uid) {
+        if let Some(obstacle) = self.refused_write.clone() {
             rollout.add(obstacle, true);
         }
         if let Signalling::Hold(why) = signalling {
@@ -46,8 +42,8 @@ impl ShardReconciler<'_> {
 
         let desired: Vec<_> =
             objects.all().into_iter().map(|object| if *object == objects.web { &web } else { object }).collect();
-        let pods = &self.observation.pods;
-        rollout.add_objects(&self.live, &desired, pods, now);
+        let pods = &self.activity.pods;
+        rollout.add_objects(&self.live, &desired, pods, self.now);
 
         let bridges = (model.bridges.strategy != Strategy::Daemonset)
             .then(|| (&model.bridges.group, build::bridge_revision(model)));
@@ -59,7 +55,7 @@ impl ShardReconciler<'_> {
             // A schedule can lower the desired count below the group's minimum. Wait only for the lower number then.
             let scheduled = self.status_groups().find(|status| status.kind == group.kind && group.schedule.is_some());
             let minimum = group.options.min.min(scheduled.map_or(i32::MAX, |status| status.desired));
-            rollout.add_group(group.kind, (&revision, minimum), pods, refusals.get(uid, group.kind), now);
+            rollout.add_group(group.kind, (&revision, minimum), pods, self.refused_groups.get(&group.kind).cloned(), self.now);
         }
         rollout
     }

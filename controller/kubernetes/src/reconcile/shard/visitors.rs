@@ -6,7 +6,7 @@ use controller_objects::build::{self, Component, Object};
 use k8s_openapi::api::apps::v1::StatefulSet;
 use kube::ResourceExt;
 
-use super::reconciler::ShardReconciler;
+use super::observe::ShardObservation;
 use crate::status::{Fact, kinds};
 
 /// Desired and ready counts of a shard's visitor nodes, and the number of visitors that they can hold.
@@ -21,7 +21,7 @@ impl VisitorNodes {
     }
 }
 
-impl ShardReconciler<'_> {
+impl ShardObservation {
     /// Returns the state of the visitor nodes, if the shard has any. The desired count and the capacity come from the
     /// current spec if that spec `is_applied`, and otherwise from the previous status.
     pub(super) fn visitor_nodes(&self, is_applied: bool) -> Option<VisitorNodes> {
@@ -45,7 +45,7 @@ impl ShardReconciler<'_> {
 
     /// Returns the reason that Kubernetes reports for a visitor node that is not ready, for appending to a sentence.
     pub(super) fn why_no_visitor_node(&self) -> String {
-        self.observation.shard_pods.reasons([Component::Visitors.as_str()].into_iter())
+        self.activity.shard_pods.reasons([Component::Visitors.as_str()].into_iter())
     }
 
     /// Returns the `VisitorsAvailable` condition.

@@ -6,22 +6,19 @@
 
 use std::borrow::Cow;
 
+use controller_api::MANAGER;
 use controller_objects::{
     build::{Component, Object, name},
     model::ShardModel,
 };
 use k8s_openapi::api::apps::v1::Deployment;
-use kube::{
-    Api, ResourceExt,
-    api::{Patch, PatchParams},
-};
+use kube::ResourceExt;
 use serde_json::json;
 
 use crate::{
-    apply::{self, LiveObjects, Refusals, write},
-    reconcile::Context,
+    apply::{LiveObjects, Target, Write},
+    reconcile::step::Step,
 };
-use controller_api::MANAGER;
 
 /// Field manager that owns `replicas` until an autoscaler takes it over.
 const HANDOVER_MANAGER: &str = "roompin-controller-handover";
@@ -42,44 +39,31 @@ pub(super) fn with_current_replicas<'a>(model: &'a ShardModel, live: &LiveObject
     model
 }
 
-/// Makes sure that another field manager owns `replicas`, and then removes the field from the `desired` Deployment. If
-/// the Deployment does not exist yet, the field stays, to set the initial number of pods.
-pub(super) async fn release_replicas(
-    context: &Context,
-    model: &ShardModel,
-    live: &LiveObjects,
-    desired: &mut Object,
-) -> Result<(), apply::Error> {
-    let Some(existing) = existing(model, live) else { return Ok(()) };
+/// Removes `replicas` from the `desired` Deployment if another field manager owns the field. Otherwise returns the step
+/// that hands it over, which triggers another reconcile. If the Deployment does not exist yet, the field stays, to set
+/// the initial number of pods.
+pub(super) fn release_replicas(model: &ShardModel, live: &LiveObjects, desired: &mut Object) -> Option<Step> {
+    let existing = existing(model, live)?;
     let mut others = existing.managed_fields().iter().filter(|entry| entry.manager.as_deref() != Some(MANAGER));
     let has_other_owner =
         others.any(|entry| entry.fields_v1.as_ref().is_some_and(|fields| fields.0["f:spec"]["f:replicas"].is_object()));
 
-    if !has_other_owner {
-        let name = existing.name_any();
-        // Without `force`, the request fails with a conflict if the autoscaler has changed the value in the meantime.
-        let patch = Patch::Apply(json!({
-            "apiVersion": "apps/v1",
-            "kind": "Deployment",
-            "metadata": { "name": name, "uid": existing.uid() },
-            "spec": { "replicas": model.web.replicas },
-        }));
-
-        let api: Api<Deployment> = Api::namespaced(context.client.clone(), &model.namespace);
-        let params = PatchParams::apply(HANDOVER_MANAGER);
-        let what = format!("hand over the replicas of Deployment {name}");
-        let result = write(&context.leadership, &what, api.patch(&name, &params, &patch)).await;
-
-        // A rejection must not block the shard's other objects. The Deployment keeps its current number of pods.
-        let mut refusals = Refusals::default();
-        if refusals.keep(result)?.is_none() {
-            tracing::warn!(error = refusals.first().map(ToString::to_string), "failed to hand over the web replicas");
-            return Ok(());
+    if has_other_owner {
+        if let Object::Deployment(Deployment { spec: Some(spec), .. }) = desired {
+            spec.replicas = None;
         }
+        return None;
     }
 
-    if let Object::Deployment(Deployment { spec: Some(spec), .. }) = desired {
-        spec.replicas = None;
-    }
-    Ok(())
+    // The write fails with a conflict if the autoscaler has changed the value in the meantime.
+    let document = json!({
+        "apiVersion": "apps/v1",
+        "kind": "Deployment",
+        "metadata": { "name": existing.name_any(), "uid": existing.uid() },
+        "spec": { "replicas": with_current_replicas(model, live).web.replicas },
+    });
+    let write = Write::share("hand over the replicas of", Target::of(&existing), document, HANDOVER_MANAGER);
+
+    // A rejection must not block the shard's other objects. The Deployment keeps its current number of pods.
+    Some(Step::Optional(Box::new(write.into())))
 }

@@ -1,12 +1,10 @@
 //! Executes a recorder group's plan. A failed action is retried in the next reconcile and does not block the other
 //! actions.
 
-use std::collections::BTreeMap;
-
 use controller_objects::build::{self, RecorderSettings};
 use controller_plan::{
     Note,
-    recorders::{Action, DeleteReason, Recorder, crashed_event, deletion_event, isolated_event, mark},
+    recorders::{Action, DeleteReason, Recorder, crashed_event, deletion_event, isolated_event},
     report::Busy,
 };
 use controller_rest::audit::Entry;
@@ -17,15 +15,15 @@ use kube::{
     api::{DeleteParams, Patch, Preconditions},
 };
 
-use super::{RecorderPlan, by_uid};
+use super::{Mark, RecorderPlan, by_uid};
 use crate::{
     apply::{self, patching, read, write},
     audit,
     clients::recorder::PORT,
     observe::{PodView, recorder::label},
     reconcile::{
-        Error,
-        groups::{context::GroupContext, create::create, status::MANAGER},
+        Context, Error,
+        groups::{state::GroupsState, create::create, status::MANAGER},
     },
 };
 
@@ -37,31 +35,31 @@ const MAX_CONCURRENT_PATCHES: usize = 8;
 /// # Errors
 /// Returns the first error. Actions that do not depend on the failed action are still executed.
 pub(in crate::reconcile::groups) async fn execute(
-    ctx: &GroupContext<'_>,
+    context: &Context,
+    observed: &GroupsState,
     recorder_plan: RecorderPlan,
 ) -> Result<(), Error> {
-    let RecorderPlan { kind, found, actions, mut notes, tally, desired, scaled, .. } = recorder_plan;
-    let api: Api<Pod> = Api::namespaced(ctx.context.client.clone(), &ctx.model.namespace);
+    let RecorderPlan { kind, found, marks, actions, mut notes, tally, desired, scaled, .. } = recorder_plan;
+    let api: Api<Pod> = Api::namespaced(context.client.clone(), &observed.model.namespace);
 
-    let mut marks = Vec::new();
     let mut deletes = Vec::new();
     let mut creates = Vec::new();
     for action in actions {
         match action {
-            Action::Mark { uid, busy, .. } => marks.push((uid, busy)),
+            Action::Mark { .. } => {}
             Action::Delete { name, uid, why } => deletes.push((name, uid, why)),
             Action::Create { name, protected_until } => creates.push((name, protected_until)),
             Action::Note(note) => notes.push(note),
         }
     }
 
-    let mut first_error = mark_all(ctx, &api, &found, &marks, &mut notes).await.err();
+    let mut first_error = mark_all(context, &api, &found, marks, &mut notes).await.err();
 
     let mut ended = Vec::new();
     let mut retired = Vec::new();
     for (name, uid, why) in deletes {
         let Some(recorder) = found.iter().find(|recorder| recorder.uid == uid) else { continue };
-        let deleted = delete(ctx, &api, recorder, why).await;
+        let deleted = delete(context, &api, recorder, why).await;
         if !matches!(deleted, Ok(true)) {
             // The pod was not deleted, so drop the event that announces its deletion. The next attempt publishes it.
             notes.retain(|note| Some(note) != deletion_event(recorder, why).as_ref());
@@ -69,7 +67,7 @@ pub(in crate::reconcile::groups) async fn execute(
 
         match deleted {
             Ok(true) => {
-                quote_kubelet(ctx, recorder, why, &mut notes);
+                quote_kubelet(observed, recorder, why, &mut notes);
                 let outcome = if recorder.deleting { None } else { recorder.outcome.as_ref() };
                 notes.extend(outcome.and_then(|outcome| outcome.event(&name)));
                 tracing::info!(recorder = name, why = why.label(), "deleted recorder");
@@ -85,12 +83,12 @@ pub(in crate::reconcile::groups) async fn execute(
 
     let mut launched = Vec::new();
     for (name, protected_until) in creates {
-        let webhook = ctx.context.defaults.webhook.as_ref().filter(|webhook| webhook.has_key());
-        let settings = RecorderSettings { name: &name, webhook, protected_until, unsettled: !ctx.env_current };
-        let Some(pod) = build::recorder(ctx.model, kind, &settings) else { continue };
-        let pod = build::passwords::read_from_copy(pod, ctx.model, ctx.passwords);
+        let webhook = context.defaults.webhook.as_ref().filter(|webhook| webhook.has_key());
+        let settings = RecorderSettings { name: &name, webhook, protected_until, unsettled: !observed.env_current };
+        let Some(pod) = build::recorder(&observed.model, kind, &settings) else { continue };
+        let pod = build::passwords::read_from_copy(pod, &observed.model, observed.passwords.as_ref());
 
-        match create(ctx, MANAGER, pod).await {
+        match create(context, MANAGER, pod).await {
             Ok(_) => {
                 notes.push(Note::normal("RecorderCreated", format!("Created recorder {name}.")));
                 launched.push(name);
@@ -113,14 +111,14 @@ pub(in crate::reconcile::groups) async fn execute(
         entries.push(Entry::Ended { instances: ended });
     }
 
-    audit::record(ctx.context.audit_handles(), ctx.shard, kind, ctx.now, &entries).await;
-    ctx.context.events.publish(&ctx.shard.object_ref(&()), &notes).await;
+    audit::record(context.audit_handles(), &observed.shard, kind, observed.now, &entries).await;
+    context.events.publish(&observed.shard.object_ref(&()), &notes).await;
     first_error.map_or(Ok(()), Err)
 }
 
 /// Adds the kubelet's reason for ending a pod, such as an eviction, to the event about its deletion.
-fn quote_kubelet(ctx: &GroupContext<'_>, recorder: &Recorder, why: DeleteReason, notes: &mut [Note]) {
-    let pod = ctx.pods.iter().find(|pod| pod.metadata.uid.as_ref() == Some(&recorder.uid));
+fn quote_kubelet(observed: &GroupsState, recorder: &Recorder, why: DeleteReason, notes: &mut [Note]) {
+    let pod = observed.pods.iter().find(|pod| pod.metadata.uid.as_ref() == Some(&recorder.uid));
     let message = pod.and_then(|pod| pod.status.as_ref()?.message.as_ref());
     let event = deletion_event(recorder, why);
 
@@ -129,35 +127,18 @@ fn quote_kubelet(ctx: &GroupContext<'_>, recorder: &Recorder, why: DeleteReason,
     }
 }
 
-/// Writes each recorder's busy label and latest report to its pod, if they have changed.
 async fn mark_all(
-    ctx: &GroupContext<'_>,
+    context: &Context,
     api: &Api<Pod>,
     found: &[Recorder],
-    marks: &[(String, Busy)],
+    marks: Vec<Mark>,
     notes: &mut Vec<Note>,
 ) -> Result<(), Error> {
     let known = by_uid(found);
-    let pods: BTreeMap<_, _> = ctx.pods.iter().map(|pod| (pod.uid().unwrap_or_default(), pod)).collect();
 
     let mut patches = Vec::new();
-    for one in found.iter().filter(|one| !one.deleting) {
-        let busy = marks.iter().find(|(uid, _)| *uid == one.uid).map(|(_, busy)| *busy);
-        // An unchanged report is not written just to refresh its timestamp. The poll itself shows that the recorder is
-        // alive, and the recorder's webhooks keep the timestamp in the annotation current.
-        let pod = pods.get(&one.uid).copied();
-        let old = pod.map(PodView).and_then(PodView::report);
-        let changed_report =
-            one.answer.as_ref().filter(|response| old.as_ref().is_none_or(|old| mark::differs(old, response)));
-
-        if busy.is_some() || changed_report.is_some() {
-            let version = pod.and_then(ResourceExt::resource_version);
-            let mut patch = mark::patch(&one.uid, version.as_deref(), busy, changed_report);
-            if busy == Some(Busy::Expired) {
-                mark::set_waiting_since(&mut patch, ctx.now);
-            }
-            patches.push(mark_one(ctx, api, one, busy, patch));
-        }
+    for Mark { uid, busy, patch } in marks {
+        patches.extend(known.get(uid.as_str()).map(|one| mark_one(context, api, one, busy, patch)));
     }
 
     let results: Vec<_> = stream::iter(patches).buffered(MAX_CONCURRENT_PATCHES).collect().await;
@@ -184,7 +165,7 @@ async fn mark_all(
 }
 
 async fn mark_one<'a>(
-    ctx: &GroupContext<'_>,
+    context: &Context,
     api: &Api<Pod>,
     one: &'a Recorder,
     busy: Option<Busy>,
@@ -193,14 +174,14 @@ async fn mark_one<'a>(
     let params = patching(MANAGER);
     let what = format!("label Pod {}", one.name);
     let patch = Patch::Merge(patch);
-    let response = write(&ctx.context.leadership, &what, api.patch(&one.name, &params, &patch)).await;
+    let response = write(&context.leadership, &what, api.patch(&one.name, &params, &patch)).await;
     (one, busy, response)
 }
 
 /// Deletes the recorder's pod, and returns whether it was deleted. A surplus or outdated recorder is first fetched and
 /// polled again. It is deleted only if it is still free and its pod has not changed since that check. If a recording
 /// starts between the check and the deletion, the preStop hook lets the recording finish.
-async fn delete(ctx: &GroupContext<'_>, api: &Api<Pod>, recorder: &Recorder, why: DeleteReason) -> Result<bool, Error> {
+async fn delete(context: &Context, api: &Api<Pod>, recorder: &Recorder, why: DeleteReason) -> Result<bool, Error> {
     let name = recorder.name.as_str();
     let uid = recorder.uid.as_str();
 
@@ -208,7 +189,7 @@ async fn delete(ctx: &GroupContext<'_>, api: &Api<Pod>, recorder: &Recorder, why
     if why.careful() {
         let Some(pod) = read("get a recorder", api.get_opt(name)).await? else { return Ok(false) };
         let same = pod.uid().as_deref() == Some(uid) && !PodView(&pod).is_deleting();
-        if !same || !is_free(ctx, &pod).await {
+        if !same || !is_free(context, &pod).await {
             return Ok(false);
         }
         version = pod.resource_version();
@@ -221,7 +202,7 @@ async fn delete(ctx: &GroupContext<'_>, api: &Api<Pod>, recorder: &Recorder, why
         grace_period_seconds: if recorder.deleting { Some(0) } else { why.grace() },
         ..DeleteParams::default()
     };
-    match write(&ctx.context.leadership, &format!("delete Pod {name}"), api.delete(name, &params)).await {
+    match write(&context.leadership, &format!("delete Pod {name}"), api.delete(name, &params)).await {
         Ok(_) => Ok(true),
         Err(error) if error.is_gone() => Ok(false),
         Err(error) => Err(error.into()),
@@ -230,14 +211,14 @@ async fn delete(ctx: &GroupContext<'_>, api: &Api<Pod>, recorder: &Recorder, why
 
 /// Returns whether the recorder is free. It is free if it reports that it is idle. It is also free if it has not
 /// started yet, and so has never reported and does not respond.
-async fn is_free(ctx: &GroupContext<'_>, pod: &Pod) -> bool {
+async fn is_free(context: &Context, pod: &Pod) -> bool {
     if label(pod).is_some_and(|label| label != Busy::Idle) {
         return false;
     }
 
     let address = PodView(pod).assigned_addresses().first().copied();
     let response = match address {
-        Some(ip) => ctx.context.media.recorder(&ip.to_string(), PORT).await.ok(),
+        Some(ip) => context.pod_client.recorder(&ip.to_string(), PORT).await.ok(),
         None => None,
     };
     match response {

@@ -11,19 +11,19 @@ use controller_plan::{
 };
 use jiff::Timestamp;
 use k8s_openapi::api::core::v1::Pod;
-use kube::{Api, ResourceExt, core::DeserializeGuard};
+use kube::{ResourceExt, core::DeserializeGuard};
 
 use super::cordon;
 use crate::{
-    apply::{self, LiveObjects, ownership, read},
-    kube_client::pass,
-    observe::{self, OwnerState, ShardPods},
+    apply::{self, LiveObjects, ownership},
+    kube_client::reader::Reader,
+    observe::{self, OwnerState, Proxies, ShardPods},
     reconcile::Context,
     status::{false_since, kinds},
 };
 
-/// Observed state of a shard in one reconcile.
-pub(super) struct ShardObservation {
+/// A shard's pods, and what its Jicofo and the proxies report.
+pub(super) struct Activity {
     pub(super) pods: Vec<Pod>,
     pub(super) shard_pods: ShardPods,
     pub(super) health: ComponentHealth,
@@ -42,32 +42,36 @@ pub(super) struct ShardObservation {
     pub(super) silent_since: Option<Timestamp>,
     /// Whether Jicofo may have conferences: it has reported some, and it has not been confirmed that they ended.
     pub(super) occupied: bool,
+    /// Whether the shard is empty, and the leader did not know that.
+    pub(super) has_become_empty: bool,
     pub(super) participants: Option<u64>,
     pub(super) visitors: Option<u64>,
     /// Reports from Jicofo and the proxies, or `None` if the shard has not been published to the proxies.
     pub(super) reports: Option<Reports>,
+    /// The addresses of the ready proxies, and the token of their admin API.
+    pub(super) proxy_access: (Vec<String>, String),
 }
 
 /// Queries the shard's pods, Jicofo and the proxies. `published_state` is the state that the web Service's label shows
 /// to the proxies. The caller reads it before these queries, so that no response predates that state.
-pub(super) async fn observe_shard(
+pub(super) async fn read(
     context: &Context,
+    reader: &Reader,
     shard: &JitsiShard,
     owner: &OwnerState,
     live: &LiveObjects,
     published_state: Option<ShardState>,
-) -> Result<ShardObservation, apply::Error> {
+) -> Result<Activity, apply::Error> {
     let name = shard.name_any();
     let namespace = shard.namespace().unwrap_or_default();
     let now = context.now();
 
     let none = ShardStatus::default();
     let status = shard.status.as_ref().unwrap_or(&none);
-    let client = &context.client;
-    let pod_client = &*context.media;
+    let pod_client = &*context.pod_client;
     let since = |kind| false_since(&status.conditions, kind);
 
-    let mut pods = observe::pods(client, &namespace, &format!("{SHARD_LABEL}={name}")).await?;
+    let mut pods = observe::pods(reader, &namespace, &format!("{SHARD_LABEL}={name}")).await?;
     pods.retain(|pod| !ownership::is_left_over(pod, &shard.metadata));
     let shard_pods = ShardPods::of(&pods, since(kinds::SIGNALLING), now);
     let all = observe::jicofo_stats(pod_client, &shard_pods.jicofo).await;
@@ -76,16 +80,10 @@ pub(super) async fn observe_shard(
 
     // A shard that was never published to the proxies cannot have participants.
     let confirmed_empty = published_state.is_none() || (conferences == Ok(0) && shard_pods.steady);
-    if confirmed_empty && !context.fleet.focus_watch.is_empty(&shard.uid().unwrap_or_default()) {
-        pass::restart_if_cached().await;
-    }
-    let known = context.fleet.focus_watch.record_reconcile(
-        &shard.uid().unwrap_or_default(),
-        &shard_pods,
-        &jicofo,
-        confirmed_empty,
-        now,
-    );
+    let uid = shard.uid().unwrap_or_default();
+    let poller = &context.state.jicofo;
+    let has_become_empty = confirmed_empty && !poller.is_empty(&uid);
+    let known = poller.record_reconcile(&uid, &shard_pods, &jicofo, confirmed_empty && reader.is_fresh(), now);
     let conferences = drain::trusted_conference_count(conferences, known.busy == Some(false));
 
     let reported_stopping = jicofo.as_ref().map_or(0, |jicofo| jicofo.stopping_bridges);
@@ -106,19 +104,19 @@ pub(super) async fn observe_shard(
     let health = observe::component_health(live, &name).heard(jicofo.is_ok(), known.has_responded, &bridges);
     let silent_since = since(if health.signalling() { kinds::BRIDGES } else { kinds::SIGNALLING });
 
-    let reports = match (owner, published_state) {
-        (_, None) => None,
-        (OwnerState::Alive(jitsi), _) => {
-            let proxies = observe::proxies(client, pod_client, &namespace, &name, jitsi).await?;
-            Some(Reports { conferences, proxies, proxies_expected: jitsi.proxies })
+    let (proxies, proxies_expected) = match (owner, published_state) {
+        (OwnerState::Alive(jitsi), Some(_)) => {
+            (observe::proxies(reader, pod_client, &namespace, &name, jitsi).await?, jitsi.proxies)
         }
-        _ => Some(Reports { conferences, proxies: Vec::new(), proxies_expected: false }),
+        _ => (Proxies::default(), false),
     };
+    let reports = published_state.map(|_| Reports { conferences, proxies: proxies.reports, proxies_expected });
 
-    let unreachable_nodes = cordon::unreachable_nodes(context, &pods).await;
-    Ok(ShardObservation {
+    let nodes = context.state.nodes.states(reader, &pods, now).await;
+    let unreachable_nodes = cordon::unreachable_nodes(&nodes);
+    Ok(Activity {
         stopping_bridges: shard_pods.stopping.max(reported_stopping),
-        cordoned: cordon::observe(context, &pods, now).await,
+        cordoned: (!context.state.nodes.is_forbidden(now)).then(|| cordon::cordoned(&pods, &nodes)),
         unreachable_node: cordon::node_of_failure(&pods, health, &unreachable_nodes),
         unreachable_nodes,
         pods,
@@ -132,6 +130,8 @@ pub(super) async fn observe_shard(
         visitors: jicofo.as_ref().ok().map(|jicofo| jicofo.visitors),
         participants: jicofo.ok().and_then(|jicofo| jicofo.people),
         reports,
+        has_become_empty,
+        proxy_access: (proxies.ready, proxies.token),
     })
 }
 
@@ -150,13 +150,9 @@ pub(super) fn counts(
 }
 
 /// Returns the other shards that can accept the participants of this shard if it fails.
-pub(super) async fn alternatives(
-    context: &Context,
-    failed_shard: &JitsiShard,
-) -> Result<Vec<JitsiShard>, apply::Error> {
-    let all: Api<DeserializeGuard<JitsiShard>> =
-        Api::namespaced(context.client.clone(), &failed_shard.namespace().unwrap_or_default());
-    let all = read("list the JitsiShards", pass::list(&all, "")).await?;
+pub(super) async fn alternatives(reader: &Reader, failed_shard: &JitsiShard) -> Result<Vec<JitsiShard>, apply::Error> {
+    let api = reader.api::<DeserializeGuard<JitsiShard>>(&failed_shard.namespace().unwrap_or_default());
+    let all = reader.list(&api, "").await?;
     Ok(all.into_iter().filter_map(|other| other.0.ok()).filter(|other| can_take_over(other, failed_shard)).collect())
 }
 

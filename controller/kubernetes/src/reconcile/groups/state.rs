@@ -1,52 +1,58 @@
-//! The inputs of one reconcile of a shard's groups.
+//! The observed state on which all groups of a shard depend.
 
 use std::collections::BTreeMap;
 
 use controller_api::{GroupKind, GroupStatus, JitsiShard};
 use controller_objects::{build, model::ShardModel};
 use controller_plan::scaling::GroupModel;
-use controller_rest::metrics::ScalingCounts;
 use jiff::Timestamp;
 use k8s_openapi::api::core::v1::{Pod, Secret};
 use kube::ResourceExt;
 
 use crate::{
     observe::PodView,
-    reconcile::{Context, nodes::NodeState},
+    reconcile::nodes::NodeState,
 };
 
-/// Context shared by all groups of a shard during one reconcile.
-pub(super) struct GroupContext<'a> {
-    pub(super) context: &'a Context,
-    pub(super) shard: &'a JitsiShard,
-    pub(super) model: &'a ShardModel,
+pub(super) struct GroupsState {
+    pub(super) shard: Box<JitsiShard>,
+    pub(super) model: Box<ShardModel>,
     /// The shard's pods, including those of its workloads.
-    pub(super) pods: &'a [Pod],
+    pub(super) pods: Vec<Pod>,
     /// The pods of an earlier shard with the same name.
-    pub(super) left_over: &'a [Pod],
+    pub(super) left_over: Vec<Pod>,
     /// The nodes of `pods`. They are read once, because polls take time. Otherwise, a failed node could count as
     /// working for Prosody but not for a recorder, and a lost shard would get new pods.
-    pub(super) nodes: &'a BTreeMap<String, NodeState>,
+    pub(super) nodes: BTreeMap<String, NodeState>,
+    pub(super) may_read_nodes: bool,
     /// The shared environment as it is in the cluster.
-    pub(super) env: &'a BTreeMap<String, String>,
+    pub(super) env: BTreeMap<String, String>,
     /// Whether the shared environment ConfigMap, which pods read at startup, matches the model. It does not match while
     /// its update is deferred to protect conferences. New pods then load the old environment, so they must not be
     /// annotated with the desired revision.
     pub(super) env_current: bool,
     /// The passwords that the shard's Prosody uses, if they come from `existingSecret`.
-    pub(super) passwords: Option<&'a Secret>,
+    pub(super) passwords: Option<Secret>,
+    /// Why the API server refused each group's latest write.
+    pub(super) refusals: BTreeMap<GroupKind, String>,
+    /// When this leader last wrote each group's status.
+    pub(super) written: BTreeMap<GroupKind, Timestamp>,
     pub(super) now: Timestamp,
 }
 
-impl<'a> GroupContext<'a> {
+impl GroupsState {
+    pub(super) fn uid(&self) -> &str {
+        self.shard.metadata.uid.as_deref().unwrap_or_default()
+    }
+
     /// Returns the status of a group from before this reconcile.
-    pub(super) fn previous_status(&self, kind: GroupKind) -> Option<&'a GroupStatus> {
+    pub(super) fn previous_status(&self, kind: GroupKind) -> Option<&GroupStatus> {
         self.shard.status.as_ref()?.groups.iter().find(|group| group.kind == kind)
     }
 
     /// Returns why the API server refused the group's latest write.
     pub(super) fn refusal(&self, kind: GroupKind) -> Option<String> {
-        self.context.fleet.refusals.get(self.shard.metadata.uid.as_deref()?, kind)
+        self.refusals.get(&kind).cloned()
     }
 
     /// Returns whether the group has not started, and the shard still runs with an environment from before the group
@@ -60,21 +66,11 @@ impl<'a> GroupContext<'a> {
         build::enabling_variable(kind).is_some_and(|name| !self.env.contains_key(name))
     }
 
-    /// Increments the metric for a group's transitions between schedule periods. Call this after the transition has
-    /// been stored in the status.
-    pub(super) fn count_schedule_transition(&self, kind: GroupKind) {
-        let namespace = self.shard.namespace().unwrap_or_default();
-        let name = self.shard.name_any();
-        self.context.metrics.moved(&namespace, &name, kind, ScalingCounts { edges: 1, ..ScalingCounts::default() });
-    }
-
     /// Returns the group's pods that the shard controls directly. Pods of a Deployment or DaemonSet are excluded.
-    pub(super) fn pods_of(&self, kind: GroupKind) -> impl Iterator<Item = &'a Pod> + use<'a> {
-        let pods = self.pods;
-        let shard = self.shard;
-        let uid = shard.metadata.uid.as_deref().unwrap_or_default();
+    pub(super) fn pods_of(&self, kind: GroupKind) -> impl Iterator<Item = &Pod> {
+        let uid = self.uid();
 
-        pods.iter().filter(move |pod| {
+        self.pods.iter().filter(move |pod| {
             PodView(pod).component() == Some(kind.as_str())
                 && pod.owner_references().iter().any(|owner| owner.controller == Some(true) && owner.uid == uid)
         })
@@ -84,7 +80,7 @@ impl<'a> GroupContext<'a> {
     /// shard of the same name, because a terminating pod can outlive its shard by hours.
     pub(super) fn avoid_taken_names<'b>(&self, kind: GroupKind, planned: impl Iterator<Item = &'b mut String>) {
         let planned: Vec<_> = planned.collect();
-        let existing: Vec<_> = self.pods.iter().chain(self.left_over).map(ResourceExt::name_any).collect();
+        let existing: Vec<_> = self.pods.iter().chain(&self.left_over).map(ResourceExt::name_any).collect();
         let used: Vec<String> = planned.iter().map(|name| (*name).clone()).chain(existing.clone()).collect();
 
         let prefix = build::name(&self.model.name, kind.into());

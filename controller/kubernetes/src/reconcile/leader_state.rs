@@ -1,5 +1,5 @@
-//! In-memory cache of the reports that the leader received recently. It need not survive a restart: load-based scaling
-//! pauses until enough samples have been collected again.
+//! What the leader remembers between reconciles. It need not survive a restart: load-based scaling pauses until enough
+//! samples have been collected again.
 
 use std::{collections::BTreeMap, time::Duration};
 
@@ -17,7 +17,7 @@ use super::{jicofo_poller::JicofoPoller, nodes::Nodes, refusal::Refusals, refuse
 
 /// The leader's in-memory state. Groups are indexed by shard UID and kind.
 #[derive(Debug, Default)]
-pub struct LeaderCache {
+pub struct LeaderState {
     groups: Mutex<BTreeMap<(String, GroupKind), GroupCache>>,
     /// Time at which participant counts were last written to the status of a Jitsi or shard, by resource UID.
     counts_written: Mutex<BTreeMap<String, Timestamp>>,
@@ -36,7 +36,7 @@ pub struct LeaderCache {
     /// Lock that serialises the allocation of load balancer ports.
     ports: tokio::sync::Mutex<()>,
     /// Latest poll results of every Jicofo.
-    pub(super) focus_watch: JicofoPoller,
+    pub(super) jicofo: JicofoPoller,
 }
 
 /// Cached state of one group.
@@ -60,7 +60,7 @@ const ENTRY_TTL: Duration = Duration::from_secs(3600);
 /// Time for which a shortage is remembered. It exceeds the longest interval between two reconciles of a shard's groups.
 const SHORTAGE_TTL: Duration = Duration::from_secs(120);
 
-impl LeaderCache {
+impl LeaderState {
     fn all(&self) -> MutexGuard<'_, BTreeMap<(String, GroupKind), GroupCache>> {
         self.groups.lock()
     }
@@ -74,18 +74,19 @@ impl LeaderCache {
     pub fn clear(&self) {
         self.all().clear();
         self.demand.lock().clear();
-        self.focus_watch.clear();
+        self.jicofo.clear();
         self.refused_shards.clear();
     }
 
-    /// Calls `work` with a Jitsi resource's recent samples of the demand for shards.
-    pub(super) fn demand<T>(&self, jitsi: String, now: Timestamp, work: impl FnOnce(&mut Samples) -> T) -> T {
+    /// Returns a Jitsi resource's recent samples of the demand for shards.
+    pub(super) fn demand(&self, jitsi: &str) -> Samples {
+        self.demand.lock().get(jitsi).map(|(_, samples)| samples.clone()).unwrap_or_default()
+    }
+
+    pub(super) fn store_demand(&self, jitsi: &str, samples: Samples, now: Timestamp) {
         let mut all = self.demand.lock();
         all.retain(|_, (reconciled_at, _)| elapsed(*reconciled_at, now) < ENTRY_TTL);
-
-        let (reconciled_at, samples) = all.entry(jitsi).or_default();
-        *reconciled_at = now;
-        work(samples)
+        all.insert(jitsi.to_owned(), (now, samples));
     }
 
     pub(super) fn record_shortage(&self, namespace: &str, now: Timestamp) {
@@ -172,15 +173,15 @@ impl LeaderCache {
         reports.retain(|pod, _| existing.contains(pod));
     }
 
-    /// Records a group's ongoing problems, and returns those that the previous reconcile did not find, so that each
-    /// problem is reported once. A new leader starts with an empty cache and reports them once more.
-    pub(super) fn newly_ongoing(&self, shard: &str, kind: GroupKind, ongoing: &[Note]) -> Vec<Note> {
-        let mut all = self.all();
-        let cached = all.entry((shard.to_owned(), kind)).or_default();
+    /// Returns the event reasons of the ongoing problems that have been reported for a group. Each is reported once, and
+    /// once more by a new leader.
+    pub(super) fn ongoing_reasons(&self, shard: &str, kind: GroupKind) -> Vec<&'static str> {
+        self.all().get(&(shard.to_owned(), kind)).map(|cached| cached.ongoing_reasons.clone()).unwrap_or_default()
+    }
 
-        let new = ongoing.iter().filter(|note| !cached.ongoing_reasons.contains(&note.reason)).cloned().collect();
-        cached.ongoing_reasons = ongoing.iter().map(|note| note.reason).collect();
-        new
+    pub(super) fn store_ongoing_reasons(&self, shard: &str, kind: GroupKind, ongoing: &[Note]) {
+        let reasons = ongoing.iter().map(|note| note.reason).collect();
+        self.all().entry((shard.to_owned(), kind)).or_default().ongoing_reasons = reasons;
     }
 
     /// Discards a pod's cached report, which is stale once the pod has received a command.
@@ -220,7 +221,7 @@ mod tests {
 
     #[test]
     fn groups_of_deleted_shards_expire() {
-        let cache = LeaderCache::default();
+        let cache = LeaderState::default();
         let at = |second| Timestamp::from_second(second).unwrap();
         let reconcile = |shard: &str, second| cache.store_reports(shard, GroupKind::Jvb, &[], at(second), []);
         for number in 0..100 {

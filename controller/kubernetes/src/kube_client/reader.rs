@@ -1,0 +1,99 @@
+//! Reads objects for a reconcile, from the [`WatchCache`] or from the API server.
+
+use std::{fmt::Debug, sync::Arc};
+
+use kube::{Api, Client, Resource, api::ListParams, core::NamespaceResourceScope};
+use serde::{Serialize, de::DeserializeOwned};
+
+use super::cache::{WatchCache, plural};
+use crate::apply::{Error, read};
+
+/// The kinds that the controller only keeps applied. No decision about another object depends on them.
+const AUXILIARY_KINDS: [&str; 7] =
+    ["ingresses", "networkpolicies", "poddisruptionbudgets", "podmonitors", "rolebindings", "roles", "serviceaccounts"];
+
+/// How current an observation is. Each level includes those before it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Freshness {
+    /// From the cache, which may be older than what this controller has already read or written.
+    Cached,
+    /// From a cache that has agreed with the resource's status since the controller last read from the API server.
+    CaughtUp,
+    /// From the API server, except for auxiliary kinds such as NetworkPolicies.
+    Fresh,
+    /// From the API server.
+    AllFresh,
+}
+
+impl Freshness {
+    /// Returns the level at which the kind with this plural name is read from the API server.
+    pub(crate) fn of_kind(plural: &str) -> Self {
+        if AUXILIARY_KINDS.contains(&plural) { Self::AllFresh } else { Self::Fresh }
+    }
+}
+
+/// The source of one observation.
+#[derive(Clone)]
+pub struct Reader {
+    pub(crate) client: Client,
+    cache: Arc<WatchCache>,
+    pub(crate) freshness: Freshness,
+}
+
+impl Reader {
+    #[must_use]
+    pub fn new(client: Client, cache: Arc<WatchCache>, freshness: Freshness) -> Self {
+        Self { client, cache, freshness }
+    }
+
+    pub(crate) fn is_fresh(&self) -> bool {
+        self.freshness >= Freshness::Fresh
+    }
+
+    pub(crate) fn api<K>(&self, namespace: &str) -> Api<K>
+    where
+        K: Resource<Scope = NamespaceResourceScope, DynamicType = ()>,
+    {
+        Api::namespaced(self.client.clone(), namespace)
+    }
+
+    fn cache_for<K: Resource>(&self, api: &Api<K>) -> Option<&WatchCache> {
+        (self.freshness < Freshness::of_kind(plural(api))).then_some(&self.cache)
+    }
+
+    /// Lists the objects that match a label selector. The cache omits objects that the controller does not manage.
+    pub(crate) async fn list<K>(&self, api: &Api<K>, selector: &str) -> Result<Vec<K>, Error>
+    where
+        K: Resource + Clone + DeserializeOwned + Debug,
+    {
+        if let Some(objects) = self.cache_for(api).and_then(|cache| cache.list(api, selector)) {
+            return Ok(objects);
+        }
+
+        let params = ListParams::default().labels(selector);
+        Ok(read(&format!("list {}", plural(api)), api.list(&params)).await?.items)
+    }
+
+    /// Gets an object, or returns `None` if it does not exist. The API server confirms every absence.
+    pub(crate) async fn get<K>(&self, api: &Api<K>, name: &str) -> Result<Option<K>, Error>
+    where
+        K: Resource + Clone + DeserializeOwned + Serialize + Debug,
+    {
+        if let Some(object) = self.cache_for(api).and_then(|cache| cache.get(api, name)) {
+            return Ok(Some(object));
+        }
+
+        let found = read(&format!("get {} {name}", plural(api)), api.get_opt(name)).await?;
+        Ok(found.inspect(|object| self.remember(api, object)))
+    }
+
+    /// Returns whether this kind is read from the cache, and the cache has no such object.
+    pub(crate) fn is_absent_from_cache<K: Resource>(&self, api: &Api<K>, name: &str) -> bool {
+        self.cache_for(api).is_some_and(|cache| cache.lacks(api, name))
+    }
+
+    /// Stores an object's content in the cache, if the cache has only its metadata.
+    pub(crate) fn remember<K: Resource + Serialize>(&self, api: &Api<K>, object: &K) {
+        self.cache.complete(api, object);
+    }
+}
