@@ -26,7 +26,7 @@ use crate::{
     load::RequestPlan,
     measure::{abuse, idle, join, page, soak},
     random_proxy, report,
-    result::Outcome,
+    result::CommandResult,
     runtime::{Interrupted, Usage, duration, many_threads, one_thread},
     versus,
 };
@@ -293,7 +293,7 @@ async fn unless_interrupted<T>(run: impl Future<Output = anyhow::Result<T>>) -> 
 }
 
 /// Prints a result as text or as one line of JSON, and returns whether the run passed.
-fn print_result(json: bool, run: &impl Outcome) -> anyhow::Result<bool> {
+fn print_result(json: bool, run: &impl CommandResult) -> anyhow::Result<bool> {
     print(&if json { serde_json::to_string(run)? } else { run.summary() })?;
     Ok(run.passed())
 }

@@ -58,7 +58,7 @@ impl Options {
 
 /// Summary of a run, printed as one line of JSON.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
-pub(crate) struct Verdict {
+pub(crate) struct DemoSummary {
     /// Number of rooms that participants joined.
     rooms: usize,
     /// Number of participants who joined.
@@ -69,7 +69,7 @@ pub(crate) struct Verdict {
     errors: usize,
 }
 
-impl Verdict {
+impl DemoSummary {
     /// Returns whether the run passed. A run without participants proves nothing, so it fails.
     pub(crate) fn passed(&self) -> bool {
         self.splits == 0 && self.errors == 0 && self.participants > 0
@@ -80,7 +80,7 @@ impl Verdict {
 ///
 /// If no duration is set, an interruption ends the demo normally and yields a verdict. If a duration is set, an
 /// interruption is an error. All child processes are stopped when the future completes, is dropped or panics.
-pub(crate) async fn run(options: &Options, interrupted: impl Future<Output = ()>) -> anyhow::Result<Verdict> {
+pub(crate) async fn run(options: &Options, interrupted: impl Future<Output = ()>) -> anyhow::Result<DemoSummary> {
     tokio::pin!(interrupted);
     let site = tokio::select! {
         site = Site::start(&options.proxy) => site?,

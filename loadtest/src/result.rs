@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 use testkit::participant::Transport;
 
 /// The result of a command.
-pub(crate) trait Outcome: Serialize {
+pub(crate) trait CommandResult: Serialize {
     /// Returns a human-readable summary.
     fn summary(&self) -> String;
 
@@ -188,7 +188,7 @@ impl Latency {
     }
 }
 
-impl Outcome for RequestRun {
+impl CommandResult for RequestRun {
     fn summary(&self) -> String {
         let Self { target, connections, rooms, per_second, requests, seconds, wrong_shard, errors, .. } = self;
         format!(
@@ -205,7 +205,7 @@ impl Outcome for RequestRun {
     }
 }
 
-impl Outcome for ConferenceRun {
+impl CommandResult for ConferenceRun {
     fn summary(&self) -> String {
         let Self { rooms, participants_per_room, splits, moved_rooms, disconnects, errors, seed, .. } = self;
         format!(

@@ -51,7 +51,7 @@ use self::{calls::CallTable, load::ExtraLoads, pages::Pages};
 pub use self::{
     carried::Carried,
     media_loss::MediaReports,
-    outcome::{Decision, Merged, Outcome, PinError, PinView, Refusal, Restored, Route},
+    outcome::{Decision, Merged, PinEffect, PinError, PinView, Refusal, Restored, Route},
 };
 use crate::{
     pin::DeciderId,
@@ -92,7 +92,7 @@ pub struct RouterSettings {
 ///     pin::DeciderId,
 ///     registry::{RegistrySettings, ShardInput},
 ///     room::{KeyHasher, RoomName},
-///     router::{Outcome, Route, Router, RouterSettings},
+///     router::{PinEffect, Route, Router, RouterSettings},
 ///     shard::{ShardName, ShardSpec},
 ///     time::Timestamp,
 /// };
@@ -118,7 +118,7 @@ pub struct RouterSettings {
 /// let key = KeyHasher::new(b"cluster secret").key(&RoomName::new("acme", "standup"));
 /// assert_eq!(router.route(key, now), Route::Unknown);
 /// let decision = router.decide(key, now, &[], None)?;
-/// assert_eq!(decision.outcome, Outcome::Made);
+/// assert_eq!(decision.outcome, PinEffect::Made);
 ///
 /// // Later requests find the same shard.
 /// assert_eq!(router.route(key, now + Duration::from_secs(60)), Route::Pinned(decision.shard));
@@ -298,7 +298,7 @@ impl Router {
     /// Returns the preference that a new decision did not satisfy. Returns `None` if the room was already pinned.
     #[must_use]
     pub fn missed(&self, decision: Decision, preference: Option<&Preference>) -> Option<Missed> {
-        if decision.outcome == Outcome::Found {
+        if decision.outcome == PinEffect::Found {
             return None;
         }
 

@@ -6,7 +6,7 @@ use super::{interruption, print_result};
 use crate::{
     load::Watch,
     progress::Progress,
-    result::Outcome,
+    result::CommandResult,
     runtime::{Interrupted, one_thread},
 };
 
@@ -15,7 +15,7 @@ const PROGRESS_INTERVAL: Duration = Duration::from_millis(200);
 
 /// Runs a load generator until it finishes or is interrupted, and prints the result. `total` is the expected number of
 /// operations, if known.
-pub(super) fn run_with_progress<T: Outcome, F: Future<Output = anyhow::Result<T>>>(
+pub(super) fn run_with_progress<T: CommandResult, F: Future<Output = anyhow::Result<T>>>(
     json: bool,
     total: Option<u64>,
     start: impl FnOnce(Arc<Watch>) -> F,

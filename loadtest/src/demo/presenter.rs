@@ -14,7 +14,7 @@ use parking_lot::Mutex;
 use tokio::{sync::mpsc, task::JoinSet, time::sleep};
 
 use super::{
-    Verdict,
+    DemoSummary,
     command::{Command, HELP, next_action},
     meetings::{MOVE_TIMEOUT, Meetings},
     participant,
@@ -132,7 +132,7 @@ impl Presenter {
     }
 
     /// Stops the participants and all processes.
-    pub(super) async fn finish(mut self) -> anyhow::Result<Verdict> {
+    pub(super) async fn finish(mut self) -> anyhow::Result<DemoSummary> {
         // A room that is on two shards now may be either moving or split.
         self.watch(3 * MOVE_TIMEOUT, |meetings| !meetings.is_moving()).await?;
         self.participants.shutdown().await;
@@ -145,7 +145,7 @@ impl Presenter {
         let errors = self.errors;
 
         self.print(&format!("\nrooms {rooms}  participants {participants}  splits {splits}  errors {errors}"))?;
-        Ok(Verdict { rooms, participants, splits, errors })
+        Ok(DemoSummary { rooms, participants, splits, errors })
     }
 
     fn invite(&self) -> io::Result<()> {

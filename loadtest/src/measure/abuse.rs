@@ -31,7 +31,7 @@ use self::{
 use crate::{
     launch::{self, Fleet, Network, Proxy, Replica, Shard, ShardState, default_binary, loopback_hosts, stub_processes},
     load::{self, Pace, RequestPlan, TunnelPlan, defaults, room_name},
-    result::{Outcome, RequestRun, TunnelRun},
+    result::{CommandResult, RequestRun, TunnelRun},
     runtime::{count, duration},
     stats::{median, ratio},
     table::{Cell, Table},
@@ -257,7 +257,7 @@ impl AbuseRun {
     }
 }
 
-impl Outcome for AbuseRun {
+impl CommandResult for AbuseRun {
     fn summary(&self) -> String {
         self.render(|table| table.text(None))
     }

@@ -10,7 +10,7 @@ use tokio::time::sleep;
 use crate::{
     launch::{self, Fleet, Proxy, default_binary, loopback_hosts, stubs},
     load::{self, TunnelPlan},
-    result::{IdleRun, Outcome},
+    result::{CommandResult, IdleRun},
     table::{Cell, Table},
 };
 
@@ -64,7 +64,7 @@ impl IdleReport {
     }
 }
 
-impl Outcome for IdleReport {
+impl CommandResult for IdleReport {
     fn summary(&self) -> String {
         let Self { run, per_second, open_files, kernel_bytes_per_socket } = self;
         let mut table = Table::new(["tunnels", "process", "kernel", "total", "files", "opened in"]);

@@ -21,7 +21,7 @@ use super::Budget;
 use crate::{
     launch::{self, Fleet, Proxy, Replica, Shard, default_binary, loopback_hosts, stubs},
     load::{self, Pace, RequestPlan, Watch, defaults, room_name},
-    result::{Outcome, RequestRun},
+    result::{CommandResult, RequestRun},
     runtime::{count, duration},
 };
 use claims::{Claims, MAX_P99_MS};
@@ -144,7 +144,7 @@ impl JoinRun {
     }
 }
 
-impl Outcome for JoinRun {
+impl CommandResult for JoinRun {
     fn summary(&self) -> String {
         let Self { pins, per_second, rooms, errors, conflicts, split, tables, .. } = self;
         format!(

@@ -15,7 +15,7 @@ use super::{Budget, join::create_snapshot};
 use crate::{
     launch::{self, Fleet, Proxy, Replica, default_binary, loopback_hosts, stubs},
     load::room_name,
-    result::Outcome,
+    result::CommandResult,
     runtime::count,
     stats::median,
 };
@@ -104,7 +104,7 @@ impl PageRun {
     }
 }
 
-impl Outcome for PageRun {
+impl CommandResult for PageRun {
     fn summary(&self) -> String {
         let Self { members, rooms, agreed_s, first_ms, first_bytes, pictures, search_ms, .. } = self;
         let turns = |turns: &[f64]| turns.iter().map(|turn| format!(" {turn:.2}")).collect::<String>();

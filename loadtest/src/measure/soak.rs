@@ -15,7 +15,7 @@ use crate::{
     conferences::{ConferencePlan, conferences},
     launch::{self, Fleet, Proxy, Replica, default_binary, loopback_hosts, stubs},
     load::{Watch, defaults},
-    result::{ConferenceRun, Outcome},
+    result::{CommandResult, ConferenceRun},
 };
 use leaks::{Sample, Trend};
 
@@ -77,7 +77,7 @@ pub(crate) struct SoakRun {
     findings: Vec<String>,
 }
 
-impl Outcome for SoakRun {
+impl CommandResult for SoakRun {
     fn summary(&self) -> String {
         let Self { rooms, splits, disconnects, errors, minutes, .. } = self;
         let sum =

@@ -32,7 +32,7 @@ use super::{
 };
 use crate::{
     launch::{READY_TIMEOUT, default_binary},
-    result::Outcome,
+    result::CommandResult,
     runtime::{count, duration},
     stats::{median, ratio},
     table::{Cell, Table, format_number},
@@ -88,7 +88,7 @@ pub(crate) struct MediaRun {
     nginx: [Rates; 2],
 }
 
-impl Outcome for MediaRun {
+impl CommandResult for MediaRun {
     fn summary(&self) -> String {
         let mut table = Table::new([
             "packets per CPU second",

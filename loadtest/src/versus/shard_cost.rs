@@ -19,7 +19,7 @@ use super::{
 use crate::{
     launch::{self, Fleet, Proxy, Replica, Shard, default_binary, loopback_hosts, stubs},
     load::{self, RequestPlan, Watch, check_files, defaults},
-    result::Outcome,
+    result::CommandResult,
     runtime::{count, duration},
     stats::{median, ratio},
     table::{Cell, Table, format_count, format_number},
@@ -78,7 +78,7 @@ pub(crate) struct ShardCostRun {
     cases: Vec<Case>,
 }
 
-impl Outcome for ShardCostRun {
+impl CommandResult for ShardCostRun {
     fn summary(&self) -> String {
         let mut table =
             Table::new(["", "Shards", "Idle CPU, %", "CPU per request, µs", "÷ first row", "Stopped shard down, s"]);

@@ -38,7 +38,7 @@ const SHARED_ORDER: &str = "another replica has used this order";
 
 /// The failure of a stage.
 #[derive(Debug)]
-pub(super) struct Failure {
+pub(super) struct StageFailure {
     /// One line of text.
     pub(super) message: String,
     /// Whether the authority may count the stage against a rate limit.
@@ -47,7 +47,7 @@ pub(super) struct Failure {
     pub(super) retry_after: Option<i64>,
 }
 
-impl Failure {
+impl StageFailure {
     pub(super) fn charged(message: &str) -> Self {
         let printable = message.chars().map(|c| if c.is_control() { ' ' } else { c });
         Self { message: printable.take(MAX_ERROR_CHARS).collect(), charged: true, retry_after: None }
@@ -58,7 +58,7 @@ impl Failure {
     }
 }
 
-impl From<Error> for Failure {
+impl From<Error> for StageFailure {
     fn from(error: Error) -> Self {
         Self::free(&match error {
             Error::Api(problem)
@@ -92,7 +92,7 @@ impl Order {
         key: &AccountKey,
         settings: &Settings,
         domain: &Domain,
-    ) -> Result<Self, Failure> {
+    ) -> Result<Self, StageFailure> {
         let account = account::open(https, key, settings, &domain.subject.directory).await?;
         if let Some(email) = &settings.email
             && let Err(error) = account.update_contacts(&[&format!("mailto:{email}")]).await
@@ -101,7 +101,7 @@ impl Order {
                 return Err(error.into());
             }
             // The email address is optional, so its rejection must not prevent a renewal.
-            tracing::warn!("cannot register tls.acme.email: {}", Failure::from(error).message);
+            tracing::warn!("cannot register tls.acme.email: {}", StageFailure::from(error).message);
         }
 
         let identifiers = [Identifier::Dns(domain.subject.name())];
@@ -124,7 +124,7 @@ impl Order {
         kind: AcmeChallenge,
         challenges: &Challenges,
         cluster: Option<&ClusterHandle>,
-    ) -> Result<(), Failure> {
+    ) -> Result<(), StageFailure> {
         let mut offer = None;
         let mut started = Ok(());
         if let Some(mut authorization) = self.order.authorizations().next().await.transpose()?
@@ -135,13 +135,14 @@ impl Order {
                 AcmeChallenge::TlsAlpn01 => ChallengeType::TlsAlpn01,
             });
             let mut challenge =
-                challenge.ok_or_else(|| Failure::free("the authority does not offer this tls.acme.challenge"))?;
+                challenge.ok_or_else(|| StageFailure::free("the authority does not offer this tls.acme.challenge"))?;
 
             if kind == AcmeChallenge::TlsAlpn01 {
                 let digest = challenge.key_authorization().digest().as_ref().try_into().map_err(|_| Error::Crypto)?;
                 let response = Challenge { domain: challenge.identifier().to_string(), digest };
                 let accepted = timeout(OFFER_TIMEOUT, challenges.offer(&response, cluster)).await;
-                offer = Some(accepted.map_err(|_| Failure::free("the other replicas did not accept the challenge"))?);
+                offer =
+                    Some(accepted.map_err(|_| StageFailure::free("the other replicas did not accept the challenge"))?);
             }
 
             if challenge.status == ChallengeStatus::Pending {
@@ -154,8 +155,8 @@ impl Order {
 
         match self.poll_while(OrderStatus::Pending).await? {
             OrderStatus::Ready => Ok(()),
-            OrderStatus::Processing | OrderStatus::Valid => Err(Failure::free(SHARED_ORDER)),
-            _ => Err(Failure::free(&format!("the authority cancelled the order: {}", self.order_error()))),
+            OrderStatus::Processing | OrderStatus::Valid => Err(StageFailure::free(SHARED_ORDER)),
+            _ => Err(StageFailure::free(&format!("the authority cancelled the order: {}", self.order_error()))),
         }
     }
 
@@ -166,7 +167,7 @@ impl Order {
         &mut self,
         kind: AcmeChallenge,
         mut start_error: Option<Error>,
-    ) -> Result<(), Failure> {
+    ) -> Result<(), StageFailure> {
         let mut authorizations = self.order.authorizations();
         let Some(mut authorization) = authorizations.next().await.transpose()? else { return Ok(()) };
 
@@ -174,8 +175,8 @@ impl Order {
         let mut last_error = None;
         while authorization.status == AuthorizationStatus::Pending {
             if !poll.wait(&self.https).await {
-                let timed_out = || Failure::free(&validation_error(&authorization, kind));
-                return Err(last_error.or(start_error).map_or_else(timed_out, Failure::from));
+                let timed_out = || StageFailure::free(&validation_error(&authorization, kind));
+                return Err(last_error.or(start_error).map_or_else(timed_out, StageFailure::from));
             }
 
             last_error = authorization.refresh().await.err();
@@ -186,29 +187,29 @@ impl Order {
         }
 
         match authorization.status {
-            AuthorizationStatus::Invalid => Err(Failure::charged(&validation_error(&authorization, kind))),
+            AuthorizationStatus::Invalid => Err(StageFailure::charged(&validation_error(&authorization, kind))),
             _ => Ok(()),
         }
     }
 
     /// Requests a certificate for a new key, and downloads and checks it.
-    pub(super) async fn issue(&mut self, subject: &Subject) -> Result<Issued, Failure> {
+    pub(super) async fn issue(&mut self, subject: &Subject) -> Result<Issued, StageFailure> {
         let request = signing_request(subject);
-        let (key, request) = request.map_err(|error| Failure::free(&format!("cannot create a key: {error}")))?;
+        let (key, request) = request.map_err(|error| StageFailure::free(&format!("cannot create a key: {error}")))?;
 
         let lost_response = match self.order.finalize_csr(request.der()).await {
             Ok(()) => None,
             Err(error @ Error::Api(_)) => return Err(error.into()),
             // The authority may have received the request despite this error, so poll the order's status anyway.
-            Err(error) => Some(Failure::from(error).message),
+            Err(error) => Some(StageFailure::from(error).message),
         };
 
         // From here on, the authority may have issued a certificate even if it never arrives. A failed request
         // therefore counts against the rate limit.
-        let charged = |failure| Failure { charged: true, ..failure };
+        let charged = |failure| StageFailure { charged: true, ..failure };
         if self.poll_while(OrderStatus::Processing).await.map_err(charged)? != OrderStatus::Valid {
             let cause = lost_response.unwrap_or_else(|| self.order_error());
-            return Err(Failure::free(&format!("the authority issued no certificate: {cause}")));
+            return Err(StageFailure::free(&format!("the authority issued no certificate: {cause}")));
         }
 
         let mut poll = Poll::new();
@@ -222,24 +223,24 @@ impl Order {
 
         Issued::accept(subject, &key.serialize_pem(), &chain, Clock::unix_seconds()).map_err(|error| {
             match error.as_str() {
-                OTHER_KEY => Failure::free(SHARED_ORDER),
-                _ => Failure::charged(&format!("the authority sent an unusable certificate: {error}")),
+                OTHER_KEY => StageFailure::free(SHARED_ORDER),
+                _ => StageFailure::charged(&format!("the authority sent an unusable certificate: {error}")),
             }
         })
     }
 
     /// Polls until the order's status differs from `status`. Failed requests are retried, because an abandoned order
     /// can still count against a rate limit.
-    async fn poll_while(&mut self, status: OrderStatus) -> Result<OrderStatus, Failure> {
+    async fn poll_while(&mut self, status: OrderStatus) -> Result<OrderStatus, StageFailure> {
         let mut poll = Poll::new();
         let mut failure = None;
         while poll.wait(&self.https).await {
             match self.order.refresh().await {
                 Ok(state) if state.status != status => return Ok(state.status),
-                result => failure = result.err().map(Failure::from),
+                result => failure = result.err().map(StageFailure::from),
             }
         }
-        Err(failure.unwrap_or_else(|| Failure::free("the authority did not complete the order in time")))
+        Err(failure.unwrap_or_else(|| StageFailure::free("the authority did not complete the order in time")))
     }
 
     fn order_error(&mut self) -> String {

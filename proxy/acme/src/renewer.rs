@@ -10,7 +10,7 @@ use super::{
     domain::Domain,
     http::Https,
     issued::Issued,
-    order::{Failure, Order},
+    order::{Order, StageFailure},
     renewal_info,
     report::{Reporter, format_time},
     schedule::{self, History, Stage, Subject},
@@ -175,7 +175,7 @@ impl Renewer {
             let https = client(settings).await?;
             let window = renewal_info::fetch(&https, &domain.subject.directory, &issued).await;
             domain.next_check = schedule::next_check(https.poll_after(), now);
-            window.map_err(Failure::from)
+            window.map_err(StageFailure::from)
         };
         let window = window.await;
         let domains = domain.subject.name();
@@ -200,7 +200,7 @@ impl Renewer {
         settings: &Settings,
         key: &AccountKey,
         domain: &Domain,
-    ) -> Result<Option<Issued>, Failure> {
+    ) -> Result<Option<Issued>, StageFailure> {
         let subject = &domain.subject;
         self.begin(subject, Stage::Request).await?;
         tracing::info!(
@@ -221,18 +221,18 @@ impl Renewer {
             self.begin(subject, Stage::Issuance).await?;
             order.issue(subject).await.map(Some)
         };
-        stages.await.map_err(|failure| Failure { retry_after: https.retry_after(), ..failure })
+        stages.await.map_err(|failure| StageFailure { retry_after: https.retry_after(), ..failure })
     }
 
     /// Stores the start of a stage in the history. If this fails, the stage must not start: a crash loop with
     /// unrecorded attempts could exceed the rate limits.
-    async fn begin(&mut self, subject: &Subject, stage: Stage) -> Result<(), Failure> {
+    async fn begin(&mut self, subject: &Subject, stage: Stage) -> Result<(), StageFailure> {
         self.history.begin(subject, stage, Clock::unix_seconds());
-        self.save_history().await.map_err(|error| Failure::free(&error))
+        self.save_history().await.map_err(|error| StageFailure::free(&error))
     }
 
     /// Records the result of an order.
-    async fn finish(&mut self, index: usize, result: Result<Issued, Failure>) {
+    async fn finish(&mut self, index: usize, result: Result<Issued, StageFailure>) {
         let issued = match result {
             Ok(issued) => {
                 self.history.succeed(issued.renew_at());
@@ -244,7 +244,7 @@ impl Renewer {
                 domain.certificate = Some(Arc::new(issued));
                 domain.certificate.clone()
             }
-            Err(Failure { message, charged, retry_after }) => {
+            Err(StageFailure { message, charged, retry_after }) => {
                 if !charged {
                     self.history.refund();
                 }
@@ -316,9 +316,9 @@ async fn lock(settings: &Settings) -> Result<Store, String> {
     Err(format!("another process uses {}; each proxy needs its own tls.acme.state", settings.state.display()))
 }
 
-async fn client(settings: &Settings) -> Result<Https, Failure> {
+async fn client(settings: &Settings) -> Result<Https, StageFailure> {
     let ca = settings.ca.clone();
-    file_io(move || Https::new(ca.as_deref())).await.map_err(|error| Failure::free(&error))
+    file_io(move || Https::new(ca.as_deref())).await.map_err(|error| StageFailure::free(&error))
 }
 
 async fn unless_stopped<T>(stop: &watch::Receiver<bool>, work: impl Future<Output = T>) -> Option<T> {

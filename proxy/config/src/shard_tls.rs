@@ -3,7 +3,7 @@
 use std::{path::Path, sync::Arc};
 
 use rustls::{
-    CertificateError as Verdict, ClientConfig, DigitallySignedStruct, Error, NamedGroup, OtherError, PeerMisbehaved,
+    CertificateError, ClientConfig, DigitallySignedStruct, Error, NamedGroup, OtherError, PeerMisbehaved,
     RootCertStore, SignatureScheme,
     client::{
         WebPkiServerVerifier,
@@ -107,7 +107,7 @@ struct LegacyVersion(u8);
 /// whole certificate, and reject version 1 and unknown critical extensions even if the certificate is pinned or
 /// verification is off.
 fn public_key<'a>(certificate: &'a CertificateDer<'_>) -> Result<SubjectPublicKeyInfoDer<'a>, Error> {
-    Ok(x509::public_key(certificate).ok_or(Verdict::BadEncoding)?.into())
+    Ok(x509::public_key(certificate).ok_or(CertificateError::BadEncoding)?.into())
 }
 
 /// Verifies a shard's certificate and handshake signature.
@@ -146,11 +146,9 @@ impl ServerCertVerifier for Verifier {
         let server_name = self.name.as_ref().unwrap_or(server_name);
         match chain.verify_server_cert(end_entity, intermediates, server_name, ocsp_response, now) {
             // The name is verified last, so this error means that the rest of the chain is valid.
-            Err(Error::InvalidCertificate(Verdict::NotValidForName | Verdict::NotValidForNameContext { .. }))
-                if self.name.is_none() =>
-            {
-                accepted
-            }
+            Err(Error::InvalidCertificate(
+                CertificateError::NotValidForName | CertificateError::NotValidForNameContext { .. },
+            )) if self.name.is_none() => accepted,
             verdict => verdict,
         }
     }
@@ -169,10 +167,10 @@ impl ServerCertVerifier for Verifier {
             .ok_or(PeerMisbehaved::SignedHandshakeWithUnadvertisedSigScheme)?;
 
         let key = public_key(certificate)?;
-        let key = webpki::RawPublicKeyEntity::try_from(&key).map_err(|_| Verdict::BadEncoding)?;
+        let key = webpki::RawPublicKeyEntity::try_from(&key).map_err(|_| CertificateError::BadEncoding)?;
         match algorithms.iter().any(|algorithm| key.verify_signature(*algorithm, message, signed.signature()).is_ok()) {
             true => Ok(HandshakeSignatureValid::assertion()),
-            false => Err(Verdict::BadSignature.into()),
+            false => Err(CertificateError::BadSignature.into()),
         }
     }
 

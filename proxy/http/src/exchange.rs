@@ -26,7 +26,7 @@ use std::{
 use proxy_routing::routing::Routed;
 use tokio::sync::watch;
 
-use self::failure::Failure;
+use self::failure::ExchangeFailure;
 pub(crate) use self::{
     client::{Client, StreamClient},
     handshake::Upgraded,
@@ -126,7 +126,7 @@ impl<'a> Exchange<'a> {
         self.finish(result)
     }
 
-    async fn forward(&mut self, client: &mut impl Client) -> Result<(), Failure> {
+    async fn forward(&mut self, client: &mut impl Client) -> Result<(), ExchangeFailure> {
         let is_file = self.routed.service.is_none() && file_cache::is_application_file(self.admitted.request);
         // Boxed, so that it does not enlarge the future of other requests.
         if is_file && Box::pin(self.send_copy(client)).await? {

@@ -3,7 +3,7 @@
 use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher, Hash};
 
 use proxy_routing::{
-    joining::{Failure, Subject},
+    joining::{JoinFailure, Subject},
     metrics::JoinOutcome,
     routing::{PinOutcome, Routed},
 };
@@ -27,11 +27,11 @@ pub(super) fn record_file(shared: &ProxyState, routed: &Routed, request: &Reques
     // Redirects and refusals count as neither, because a site with a password sends them to everybody at first.
     let is_missing = status == 404 || status == 403 && subject != Subject::Page;
     if subject == Subject::Application && is_insecure_page(request.url.referer.unwrap_or_default()) {
-        shared.counters(routed).joining.fail(subject, Failure::PlainHttp, party(routed.key()));
+        shared.counters(routed).joining.fail(subject, JoinFailure::PlainHttp, party(routed.key()));
     } else if matches!(status, 200 | 304) {
         shared.counters(routed).joining.succeed(subject);
     } else if is_missing || status >= 500 {
-        shared.counters(routed).joining.fail(subject, Failure::Status(status), party(routed.key()));
+        shared.counters(routed).joining.fail(subject, JoinFailure::Status(status), party(routed.key()));
     }
 }
 
@@ -76,7 +76,7 @@ pub(super) fn record_websocket(
     shared: &ProxyState,
     routed: &Routed,
     request: &RequestInfo<'_>,
-    result: Result<(), Failure>,
+    result: Result<(), JoinFailure>,
 ) {
     let path = request.url.path;
     let is_xmpp = path.ends_with(b"/xmpp-websocket");
@@ -85,7 +85,7 @@ pub(super) fn record_websocket(
     let (subject, result) = if is_xmpp && routed.room.is_some() {
         (Subject::XmppSocket, result)
     } else if is_xmpp && result.is_ok() && is_from_person(request) {
-        (Subject::XmppSocket, Err(Failure::NoRoom))
+        (Subject::XmppSocket, Err(JoinFailure::NoRoom))
     } else if routed.may_have_bridge(path) {
         (Subject::BridgeSocket, result)
     } else {
@@ -93,7 +93,7 @@ pub(super) fn record_websocket(
     };
 
     let Err(failure) = result else { return counters.joining.succeed(subject) };
-    if subject == Subject::BridgeSocket && matches!(failure, Failure::Status(_)) {
+    if subject == Subject::BridgeSocket && matches!(failure, JoinFailure::Status(_)) {
         counters.joins.inc(JoinOutcome::BridgeRefused);
     }
 

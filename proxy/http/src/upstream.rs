@@ -20,7 +20,7 @@ use tokio::{
 };
 
 pub(crate) use self::attempts::Attempts;
-use self::{attempts::Next, connect::Failure};
+use self::{attempts::Next, connect::ConnectFailure};
 use crate::{ProxyState, http1::refusal::Refusal, limits::ShardPermit};
 
 /// The `TCP_USER_TIMEOUT` of a tunnel while its shard fails its health checks. TCP keepalive is enabled for as long as
@@ -65,8 +65,8 @@ pub(crate) async fn dial(
                 shared.counters(routed).connected_in(took);
                 return Ok(Dialled { stream, address, took });
             }
-            Err(Failure::Final(refusal)) => return Err(refusal),
-            Err(Failure::Retryable(reason)) => {
+            Err(ConnectFailure::Final(refusal)) => return Err(refusal),
+            Err(ConnectFailure::Retryable(reason)) => {
                 tracing::debug!(%address, attempt = attempts.count(), "connect failed: {reason}");
 
                 on_failure(routed);

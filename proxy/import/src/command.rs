@@ -21,7 +21,7 @@ use crate::{
     draft, import,
     limits::{FileError, ImportError, MAX_CONFIG_BYTES, MAX_MAP_BYTES},
     next_steps,
-    verdict::{Verdict, printable},
+    verdict::{LineVerdict, printable},
 };
 
 /// `EX_CANTCREAT` of sysexits.h: the output file cannot be written.
@@ -169,7 +169,7 @@ fn convert(args: &Import, out: &mut impl Write, err: &mut impl Write) -> Result<
         let _ = writeln!(err, "warning: {}", next_steps::closed());
     }
 
-    let carried = notes.iter().filter(|note| matches!(note.verdict, Verdict::Carried(_))).count();
+    let carried = notes.iter().filter(|note| matches!(note.verdict, LineVerdict::Carried(_))).count();
     let decisions = notes.iter().filter(|note| note.verdict.needs_decision()).count() + refused.len();
     let _ = writeln!(
         err,

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use crate::{
     sections::{Line, LineId},
     tokens::Tokens,
-    verdict::{Note, Verdict},
+    verdict::{LineVerdict, Note},
 };
 
 /// Collects the verdicts. The first translator that accepts a line determines its verdict.
@@ -21,7 +21,7 @@ pub(crate) struct Report {
 
 impl Report {
     /// Offers a line that has no verdict yet to a translator, which declines it by returning `None`.
-    pub(crate) fn offer<'a>(&mut self, line: &'a Line, translate: impl FnOnce(&mut Tokens<'a>) -> Option<Verdict>) {
+    pub(crate) fn offer<'a>(&mut self, line: &'a Line, translate: impl FnOnce(&mut Tokens<'a>) -> Option<LineVerdict>) {
         if self.notes.contains_key(&line.id()) {
             return;
         }
@@ -44,7 +44,7 @@ impl Report {
     }
 
     /// Translates a line, unless it has a verdict already.
-    pub(crate) fn translate<'a>(&mut self, line: &'a Line, translate: impl FnOnce(&mut Tokens<'a>) -> Verdict) {
+    pub(crate) fn translate<'a>(&mut self, line: &'a Line, translate: impl FnOnce(&mut Tokens<'a>) -> LineVerdict) {
         self.offer(line, |tokens| Some(translate(tokens)));
     }
 
@@ -62,13 +62,15 @@ impl Report {
 
     /// Whether a line is not carried over, or applies to other clients or requests than in HAProxy.
     pub(crate) fn is_weakened(&self, line: &Line) -> bool {
-        let is_missing = |note: &Note| matches!(note.verdict, Verdict::NotCarried(_));
+        let is_missing = |note: &Note| matches!(note.verdict, LineVerdict::NotCarried(_));
         self.weakened.contains(&line.id()) || self.notes.get(&line.id()).is_some_and(is_missing)
     }
 
     /// Whether a line is carried over, at least in part.
     pub(crate) fn is_converted(&self, line: &Line) -> bool {
-        self.notes.get(&line.id()).is_some_and(|note| matches!(note.verdict, Verdict::Carried(_) | Verdict::Partly(_)))
+        self.notes
+            .get(&line.id())
+            .is_some_and(|note| matches!(note.verdict, LineVerdict::Carried(_) | LineVerdict::Partly(_)))
     }
 
     /// Records that a line may keep out a client that the converted rules would admit.

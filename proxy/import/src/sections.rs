@@ -5,7 +5,7 @@ use std::cell::RefCell;
 use crate::{
     limits::{ImportError, MAX_IF_DEPTH, MAX_PARENTHESES, MAX_SECTIONS},
     preprocess::{ConditionStack, Directive},
-    verdict::{Note, Verdict},
+    verdict::{LineVerdict, Note},
     words::{Environment, split},
 };
 
@@ -132,19 +132,19 @@ pub(crate) fn read(
 
                 let verdict = match directive {
                     Directive::BranchStart(true) => {
-                        Verdict::NotNeeded("the condition is true, so its block is imported".into())
+                        LineVerdict::NotNeeded("the condition is true, so its block is imported".into())
                     }
                     Directive::BranchStart(false) => {
-                        Verdict::NotNeeded("the condition is false, so its block is skipped".into())
+                        LineVerdict::NotNeeded("the condition is false, so its block is skipped".into())
                     }
                     Directive::BlockEnd | Directive::Diagnostic => {
-                        Verdict::NotNeeded("this directive configures nothing".into())
+                        LineVerdict::NotNeeded("this directive configures nothing".into())
                     }
-                    Directive::TooComplex => Verdict::NotCarried(format!(
+                    Directive::TooComplex => LineVerdict::NotCarried(format!(
                         "this condition exceeds the limit of {MAX_PARENTHESES} opening parentheses, so its block is skipped"
                     )),
                     Directive::Unknown => {
-                        Verdict::NotCarried("this condition is not supported, so its block is skipped".into())
+                        LineVerdict::NotCarried("this condition is not supported, so its block is skipped".into())
                     }
                 };
                 if unsupported.is_some_and(|(_, depth)| levels.depth() < depth) {
@@ -190,7 +190,7 @@ pub(crate) fn read(
 
                 if !extra.is_empty() {
                     let reason = format!("not translated: {}; an address belongs on a bind line", extra.join(" "));
-                    notes.push(Note::new(file, number, text, Verdict::NotCarried(reason)));
+                    notes.push(Note::new(file, number, text, LineVerdict::NotCarried(reason)));
                 }
                 blocks.push(Block { kind: line.word(0).to_owned(), name: name.to_owned(), from, lines: Vec::new() });
             } else if let Some(block) = blocks.last_mut() {

@@ -16,7 +16,7 @@ use clap::Parser;
 use proxy_config::{Config, Loaded};
 
 use super::*;
-use crate::{limits::FileError, verdict::Verdict};
+use crate::{limits::FileError, verdict::LineVerdict};
 
 /// The maps, lists and error pages that the examples refer to.
 const FILES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/src/tests/files");
@@ -131,7 +131,7 @@ fn an_extra_word_makes_a_translated_line_a_decision() {
     assert!(!notes.iter().any(|note| note.verdict.needs_decision()), "{notes:#?}");
     // The arguments of these lines are a table and a condition, or a log format.
     let is_open = |note: &&Note| note.text.starts_with("stick on") || note.text == "option httplog";
-    let carried = notes.iter().filter(|note| matches!(note.verdict, Verdict::Carried(_)) && !is_open(note));
+    let carried = notes.iter().filter(|note| matches!(note.verdict, LineVerdict::Carried(_)) && !is_open(note));
     assert!(carried.clone().count() > 25);
     for note in carried {
         let lines =

@@ -3,7 +3,7 @@
 //! A translator cannot ignore a word by accident: if it leaves any word unconsumed, the report marks the line as
 //! needing a decision by the operator.
 
-use crate::{sections::Line, verdict::Verdict};
+use crate::{sections::Line, verdict::LineVerdict};
 
 /// A cursor over the words that follow a line's keyword.
 pub(crate) struct Tokens<'a> {
@@ -55,9 +55,9 @@ impl<'a> Tokens<'a> {
     }
 
     /// Consumes a line that has no effect, whatever its arguments are.
-    pub(crate) fn not_needed(&mut self, reason: &str) -> Verdict {
+    pub(crate) fn not_needed(&mut self, reason: &str) -> LineVerdict {
         self.rest();
-        Verdict::NotNeeded(reason.into())
+        LineVerdict::NotNeeded(reason.into())
     }
 
     /// Records that a word was taken but not translated.
@@ -87,7 +87,7 @@ impl<'a> Tokens<'a> {
     }
 
     /// Adds the recorded decisions and the words that were not consumed to the translator's verdict.
-    pub(crate) fn finish(mut self, mut verdict: Verdict) -> Verdict {
+    pub(crate) fn finish(mut self, mut verdict: LineVerdict) -> LineVerdict {
         self.skipped.extend(self.remaining.iter().map(String::as_str));
         if !self.skipped.is_empty() {
             self.decisions.push(format!("not translated: {}", self.skipped.join(" ")));

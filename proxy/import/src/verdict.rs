@@ -4,7 +4,7 @@ use std::{fmt, mem};
 
 /// Result of converting one line.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum Verdict {
+pub(crate) enum LineVerdict {
     /// Converted to the named fields.
     Carried(String),
     /// The line has no effect on traffic, or Roompin has its behaviour built in. The string gives the reason.
@@ -15,7 +15,7 @@ pub(crate) enum Verdict {
     NotCarried(String),
 }
 
-impl Verdict {
+impl LineVerdict {
     /// Whether Roompin may handle some request differently from HAProxy because of this line.
     pub(crate) fn needs_decision(&self) -> bool {
         matches!(self, Self::Partly(_) | Self::NotCarried(_))
@@ -39,13 +39,13 @@ pub(crate) struct Note {
     /// Original text of the line.
     pub text: String,
     /// Result of converting the line.
-    pub verdict: Verdict,
+    pub verdict: LineVerdict,
     /// Whether the line may keep out a client that the converted rules would admit.
     pub is_lost_restriction: bool,
 }
 
 impl Note {
-    pub(crate) fn new(file: usize, line: usize, text: &str, verdict: Verdict) -> Self {
+    pub(crate) fn new(file: usize, line: usize, text: &str, verdict: LineVerdict) -> Self {
         Self { file, line, text: text.to_owned(), verdict, is_lost_restriction: false }
     }
 }
@@ -53,10 +53,10 @@ impl Note {
 impl fmt::Display for Note {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let (label, detail) = match &self.verdict {
-            Verdict::Carried(detail) => ("carried over", detail),
-            Verdict::NotNeeded(detail) => ("not needed", detail),
-            Verdict::Partly(detail) => ("PARTLY carried over", detail),
-            Verdict::NotCarried(detail) => ("NOT carried over", detail),
+            LineVerdict::Carried(detail) => ("carried over", detail),
+            LineVerdict::NotNeeded(detail) => ("not needed", detail),
+            LineVerdict::Partly(detail) => ("PARTLY carried over", detail),
+            LineVerdict::NotCarried(detail) => ("NOT carried over", detail),
         };
         write!(f, "{}: {label}: {}", self.line, printable(&self.text))?;
         detail.lines().try_for_each(|line| write!(f, "\n      {}", printable(line)))?;
@@ -73,15 +73,15 @@ pub(crate) fn printable(text: &str) -> String {
     text.replace('\t', " ").replace(char::is_control, "?")
 }
 
-pub(crate) fn carried(what: impl Into<String>) -> Verdict {
-    Verdict::Carried(what.into())
+pub(crate) fn carried(what: impl Into<String>) -> LineVerdict {
+    LineVerdict::Carried(what.into())
 }
 
 /// A verdict for a line whose behaviour is built in. Words that the translator has not consumed are still reported.
-pub(crate) fn built_in(what: &str) -> Verdict {
-    Verdict::NotNeeded(what.into())
+pub(crate) fn built_in(what: &str) -> LineVerdict {
+    LineVerdict::NotNeeded(what.into())
 }
 
-pub(crate) fn not_carried(reason: impl Into<String>) -> Verdict {
-    Verdict::NotCarried(reason.into())
+pub(crate) fn not_carried(reason: impl Into<String>) -> LineVerdict {
+    LineVerdict::NotCarried(reason.into())
 }

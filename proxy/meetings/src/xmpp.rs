@@ -35,7 +35,7 @@ use router_core::{
 
 pub(crate) use self::resumption::is_known_resumption;
 use self::{
-    evidence::Verdict,
+    evidence::MoveAction,
     join::JoinWatch,
     observer::Observer,
     ping::Ping,
@@ -81,18 +81,18 @@ impl XmppSession {
         })
     }
 
-    fn verdict(&self, room: RoomKey) -> Verdict<'_> {
+    fn verdict(&self, room: RoomKey) -> MoveAction<'_> {
         self.verdict_from(self.observer.as_deref(), |rules| self.meetings.modules.keeps_rules(room, rules))
     }
 
     /// Decides for both a move and a prediction.
-    fn verdict_from<'a>(&self, observer: Option<&'a Observer>, is_kept: impl Fn(&str) -> bool) -> Verdict<'a> {
+    fn verdict_from<'a>(&self, observer: Option<&'a Observer>, is_kept: impl Fn(&str) -> bool) -> MoveAction<'a> {
         let policy = self.meetings.check.rejoin();
         if let Some(observer) = observer {
             return self.participant.verdict(observer, &policy, is_kept);
         }
 
-        Verdict::Reload(match (policy.is_enabled(), policy.may_ask_later()) {
+        MoveAction::Reload(match (policy.is_enabled(), policy.may_ask_later()) {
             (false, _) => Reason::RejoinOff,
             (true, false) => Reason::Application,
             (true, true) => Reason::Unobserved,
@@ -202,22 +202,22 @@ impl XmppHooks for XmppSession {
 
         let verdict = self.verdict(room);
         match verdict {
-            Verdict::Rejoin(_) => {
+            MoveAction::Rejoin(_) => {
                 tracing::debug!(%room, "asking the client of a moved room to rejoin");
                 routing.metrics.rejoin_requests.inc();
             }
-            Verdict::Leave(..) => {
+            MoveAction::Leave(..) => {
                 tracing::debug!(%room, "asking the recorder or mobile app of a moved room to leave");
             }
             // A client that is closing this tunnel is not logged here. Whether it has to reload is decided when it
             // tries to resume.
-            Verdict::Reload(reason) if !self.is_closing() => log_reload(room, reason),
-            Verdict::Reload(_) => {}
+            MoveAction::Reload(reason) if !self.is_closing() => log_reload(room, reason),
+            MoveAction::Reload(_) => {}
         }
 
         let lost = LostSession {
             rejoin_frames: frame(verdict),
-            is_leaving: matches!(verdict, Verdict::Leave(..)),
+            is_leaving: matches!(verdict, MoveAction::Leave(..)),
             client_at_boundary: self.client_frames.at_boundary(),
         };
         self.observer = None;

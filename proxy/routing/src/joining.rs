@@ -15,9 +15,9 @@ use router_core::time::Timestamp;
 use serde::{Deserialize, Serialize};
 
 pub use self::{
-    attempt::{Failure, Step, Subject, TokenError},
+    attempt::{JoinFailure, Step, Subject, TokenError},
     bridge::BridgeCounters,
-    tally::{Counts, Verdict},
+    tally::{Counts, FailureSummary},
 };
 use self::{bridge::BridgeWatch, tally::Tally};
 
@@ -37,7 +37,7 @@ pub struct Failing {
     pub subject: Subject,
     /// The bridge's name, if the subject is media.
     pub bridge: Option<String>,
-    pub verdict: Verdict,
+    pub verdict: FailureSummary,
     /// Whether nobody can meet on the shard because of it.
     pub is_outage: bool,
 }
@@ -48,12 +48,12 @@ impl Account {
     }
 
     /// Records a failure. `party` is a hash of the client's room or address, of which only six bits are kept.
-    pub(crate) fn fail(&mut self, subject: Subject, failure: Failure, party: u64, now: Timestamp) {
+    pub(crate) fn fail(&mut self, subject: Subject, failure: JoinFailure, party: u64, now: Timestamp) {
         let tally = self.subjects.entry(subject).or_default();
         tally.fail(1, failure, party, now);
 
         // While other pages are found, a missing one has a name that a scanner has chosen.
-        let is_wrong_path = subject.step() == Step::Page && failure == Failure::Status(404);
+        let is_wrong_path = subject.step() == Step::Page && failure == JoinFailure::Status(404);
         if failure.points_to_site() && !is_wrong_path {
             tally.remember(failure, party, now);
         }
@@ -73,7 +73,7 @@ impl Account {
     }
 
     /// Ends the series of failures that have a known explanation, so that they are not reported later either.
-    pub fn excuse(&mut self, is_explained: impl Fn(Subject, Failure) -> bool) {
+    pub fn excuse(&mut self, is_explained: impl Fn(Subject, JoinFailure) -> bool) {
         for (subject, tally) in &mut self.subjects {
             tally.excuse(|failure| is_explained(*subject, failure));
         }

@@ -18,7 +18,7 @@ use common::metrics::{
 use parking_lot::Mutex;
 use router_core::{
     registry::{ByKind, ProbeKind},
-    router::{Decision, Outcome, Router},
+    router::{Decision, PinEffect, Router},
     shard::ShardId,
     shard_set::ShardSet,
     time::Timestamp,
@@ -121,9 +121,9 @@ impl Metrics {
     /// Counts a placement decision made by this replica.
     pub fn decided(&self, decision: Decision) {
         match decision.outcome {
-            Outcome::Found => {}
-            Outcome::Made => self.shard(decision.shard).pins_made.inc(),
-            Outcome::Moved { from } => self.pin_moved(from, decision.shard),
+            PinEffect::Found => {}
+            PinEffect::Made => self.shard(decision.shard).pins_made.inc(),
+            PinEffect::Moved { from } => self.pin_moved(from, decision.shard),
         }
     }
 

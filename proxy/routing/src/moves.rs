@@ -6,7 +6,7 @@ use proxy_base::events::Events;
 use router_core::{
     preference::Missed,
     room::RoomKey,
-    router::{Decision, Outcome, Router},
+    router::{Decision, PinEffect, Router},
     shard::{ShardId, ShardName, ShardState},
 };
 
@@ -89,7 +89,7 @@ impl Moves {
             self.metrics.missed.record(missed, shards.name(decision.shard));
         }
 
-        let Outcome::Moved { from } = decision.outcome else { return self.metrics.decided(decision) };
+        let PinEffect::Moved { from } = decision.outcome else { return self.metrics.decided(decision) };
         let cause = if tried.contains(&from) {
             Cause::Unreachable
         } else if shards.get(from).is_none_or(|shard| shard.state == ShardState::Down) {

@@ -9,7 +9,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use router_core::{room::RoomKey, shard::ShardName};
 use serde::{Deserialize, Serialize};
 
-pub use self::reason::{Outcome, Reason};
+pub use self::reason::{ClientImpact, Reason};
 
 /// The event whose effect is predicted. Replicas exchange it, so the field names are fixed.
 #[derive(Clone, Debug, Default, Deserialize, Serialize)]

@@ -39,7 +39,7 @@ use tokio::sync::{mpsc, oneshot, watch};
 
 use crate::replicas::{
     carried::Predecessor,
-    mesh::{MeshHandle, Outcome},
+    mesh::{LinkOutcome, MeshHandle},
     predictions::Predictions,
     reports::Reports,
     statuses::Statuses,
@@ -104,7 +104,7 @@ pub struct Link {
 pub struct View {
     pub members: Vec<Member>,
     /// The members and discovered peers that have no link, with the reason.
-    pub unreachable: BTreeMap<SocketAddr, Outcome>,
+    pub unreachable: BTreeMap<SocketAddr, LinkOutcome>,
     /// The DNS problem that may have left a running replica out of the peer list.
     pub lookup_problem: Option<String>,
     /// Whether a message was too long to be sent.

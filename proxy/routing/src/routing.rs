@@ -20,7 +20,7 @@ use proxy_config::Front;
 use router_core::{
     preference::{Preference, Releases},
     room::{KeyHasher, RoomKey, RoomName, Target},
-    router::{Decision, Outcome, Refusal, Route, Router},
+    router::{Decision, PinEffect, Refusal, Route, Router},
     shard::{ShardId, ShardName},
     shard_set::{Shard, ShardSet},
     time::Timestamp,
@@ -98,11 +98,11 @@ pub enum PinOutcome {
 }
 
 impl PinOutcome {
-    fn from_outcome(outcome: Outcome) -> Self {
+    fn from_outcome(outcome: PinEffect) -> Self {
         match outcome {
-            Outcome::Found => Self::Found,
-            Outcome::Made => Self::Created,
-            Outcome::Moved { .. } => Self::Moved,
+            PinEffect::Found => Self::Found,
+            PinEffect::Made => Self::Created,
+            PinEffect::Moved { .. } => Self::Moved,
         }
     }
 
@@ -419,7 +419,7 @@ impl Routing {
 
             // The room's owner may not know yet that the shard is down.
             let is_down = self.router.shards().get(decision.shard).is_some_and(|shard| !shard.can_carry_calls());
-            if decision.outcome == Outcome::Found && is_down {
+            if decision.outcome == PinEffect::Found && is_down {
                 return Some(Err(Refusal::Awaited));
             }
             return Some(Ok((decision.shard, self.report_decision(key, decision, preference.as_ref()))));
@@ -462,7 +462,7 @@ impl Routing {
 
     /// Reports the result of a placement to the replica's own request, whichever replica has decided it.
     fn report_decision(&self, key: RoomKey, decision: Decision, preference: Option<&Preference>) -> PinOutcome {
-        if decision.outcome == Outcome::Found {
+        if decision.outcome == PinEffect::Found {
             self.metrics.pins_found.inc();
         }
 

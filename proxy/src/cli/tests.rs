@@ -5,14 +5,14 @@ use rustix::thread::{CapabilitySet, capabilities, set_capabilities};
 
 use super::*;
 
-struct Outcome {
+struct CliOutput {
     code: ExitCode,
     out: String,
     err: String,
     served: Option<Start>,
 }
 
-fn roompin(args: &[&str]) -> Outcome {
+fn roompin(args: &[&str]) -> CliOutput {
     let (mut out, mut err) = (Vec::new(), Vec::new());
     let served = Cell::new(None);
     let serve = |start: Start| {
@@ -23,7 +23,7 @@ fn roompin(args: &[&str]) -> Outcome {
     let args = std::iter::once("roompin-proxy").chain(args.iter().copied()).map(OsString::from);
     let code = dispatch(args, &mut out, &mut err, serve);
     let text = |bytes| String::from_utf8(bytes).unwrap();
-    Outcome { code, out: text(out), err: text(err), served: served.into_inner() }
+    CliOutput { code, out: text(out), err: text(err), served: served.into_inner() }
 }
 
 fn file(content: &str) -> (tempfile::TempDir, String) {

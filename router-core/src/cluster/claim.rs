@@ -31,7 +31,7 @@ use crate::{
     pin::Pin,
     preference::Preference,
     room::RoomKey,
-    router::{Decision, Outcome, Refusal},
+    router::{Decision, PinEffect, Refusal},
     time::Timestamp,
 };
 
@@ -228,7 +228,7 @@ impl Cluster {
     fn existing_decision(&self, key: RoomKey, now: Timestamp) -> Option<(Pin, Decision)> {
         let pin = self.router.usable(key, now)?;
         let shard = self.router.shards().by_name(pin.shard.as_str())?.id;
-        Some((pin, Decision { shard, outcome: Outcome::Found }))
+        Some((pin, Decision { shard, outcome: PinEffect::Found }))
     }
 
     /// Completes a pending claim early because the room's pin arrived in a message other than the claim's response.

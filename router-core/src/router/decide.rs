@@ -2,7 +2,7 @@
 
 use std::sync::atomic::Ordering::Relaxed;
 
-use super::{Availability, Decision, Outcome, Refusal, Router, Slot, outcome::PreviousPin};
+use super::{Availability, Decision, PinEffect, Refusal, Router, Slot, outcome::PreviousPin};
 use crate::{
     pin::DeciderId,
     preference::Preference,
@@ -84,7 +84,7 @@ impl Router {
         let Some(slot) = entry.slot() else {
             let shard = choose()?;
             self.put(&mut entry, shard, now).map_err(|Full| Refusal::TableFull)?;
-            return Ok(Decision { shard, outcome: Outcome::Made });
+            return Ok(Decision { shard, outcome: PinEffect::Made });
         };
 
         let current = slot.shard();
@@ -92,7 +92,7 @@ impl Router {
             let previous = self.previous_pin(slot, now);
             let shard = choose()?;
             self.put(&mut entry, shard, now).map_err(|Full| Refusal::TableFull)?;
-            return Ok(Decision { shard, outcome: Outcome::of(previous, shard) });
+            return Ok(Decision { shard, outcome: PinEffect::of(previous, shard) });
         }
 
         let movable = by_creator && avoid.contains(&current) && slot.is_unshared();
@@ -103,13 +103,13 @@ impl Router {
             }
             Availability::Usable if !movable => {
                 slot.touch(now);
-                Ok(Decision { shard: current, outcome: Outcome::Found })
+                Ok(Decision { shard: current, outcome: PinEffect::Found })
             }
             availability @ (Availability::Usable | Availability::Lost) => {
                 let candidates = if matches!(availability, Availability::Lost) { set.for_failover() } else { &set };
                 let shard = self.place(key, candidates, avoid, preference).ok_or(Refusal::NoShard)?;
                 self.put(&mut entry, shard, now).map_err(|Full| Refusal::TableFull)?;
-                Ok(Decision { shard, outcome: Outcome::Moved { from: current } })
+                Ok(Decision { shard, outcome: PinEffect::Moved { from: current } })
             }
         }
     }

@@ -5,7 +5,7 @@ use std::{
     time::Duration,
 };
 
-use super::{Decision, Inserted, Merged, Outcome, Refusal, Router, Slot, outcome::PreviousPin};
+use super::{Decision, Inserted, Merged, PinEffect, Refusal, Router, Slot, outcome::PreviousPin};
 use crate::{
     pin::Pin,
     room::RoomKey,
@@ -68,7 +68,7 @@ impl Router {
 
         let slot = entry.slot().ok_or(Refusal::TableFull)?;
         slot.touch(now);
-        let outcome = Outcome::of(previous, slot.shard());
+        let outcome = PinEffect::of(previous, slot.shard());
 
         let set = self.set.load();
         let pin = set.name(slot.shard()).map_or_else(|| pin.clone(), |name| slot.pin(name));

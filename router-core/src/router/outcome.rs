@@ -24,12 +24,12 @@ pub struct Decision {
     /// The shard.
     pub shard: ShardId,
     /// Whether the pin was found, created or moved.
-    pub outcome: Outcome,
+    pub outcome: PinEffect,
 }
 
 /// The effect of a decision on the room's pin.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Outcome {
+pub enum PinEffect {
     /// The room was already pinned to the shard.
     Found,
     /// The room had no pin, and one was created.
@@ -49,7 +49,7 @@ pub(super) enum PreviousPin {
     Ended(ShardId),
 }
 
-impl Outcome {
+impl PinEffect {
     /// Returns the effect of pinning a room to `shard`.
     pub(super) fn of(previous: PreviousPin, shard: ShardId) -> Self {
         match previous {

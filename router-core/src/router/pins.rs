@@ -1,6 +1,6 @@
 //! Lifecycle of pins: tunnel counts, operator actions, listing and expiry.
 
-use super::{Outcome, PinError, PinView, Router, Slot, outcome::PreviousPin};
+use super::{PinEffect, PinError, PinView, Router, Slot, outcome::PreviousPin};
 use crate::{
     pin::Pin,
     room::RoomKey,
@@ -59,7 +59,7 @@ impl Router {
     ///
     /// # Errors
     /// Fails if the shard does not exist, or if the room is new and the table is full.
-    pub fn pin(&self, key: RoomKey, shard: &ShardName, now: Timestamp) -> Result<Outcome, PinError> {
+    pub fn pin(&self, key: RoomKey, shard: &ShardName, now: Timestamp) -> Result<PinEffect, PinError> {
         let found = self.set.load().by_name(shard.as_str()).map(|s| s.id);
         let shard = found.ok_or(PinError::UnknownShard)?;
         match self.try_pin(key, shard, now) {
@@ -68,7 +68,7 @@ impl Router {
         }
     }
 
-    fn try_pin(&self, key: RoomKey, shard: ShardId, now: Timestamp) -> Result<Outcome, PinError> {
+    fn try_pin(&self, key: RoomKey, shard: ShardId, now: Timestamp) -> Result<PinEffect, PinError> {
         let mut entry = self.table.lock_slot(key);
         let previous = entry.slot().map_or(PreviousPin::None, |slot| self.previous_pin(slot, now));
         if previous != PreviousPin::Live(shard) {
@@ -78,7 +78,7 @@ impl Router {
         // choice.
         entry.slot().inspect(|slot| slot.touch(now));
 
-        Ok(Outcome::of(previous, shard))
+        Ok(PinEffect::of(previous, shard))
     }
 
     /// Removes a room's pin at an operator's request, and returns whether there was one. The next request places the

@@ -125,7 +125,7 @@ fn late_tunnel_restores_missing_pin_or_detects_move() {
     assert_eq!(fixture.route(1), Route::Pinned(shard));
     // The room has moved, so the tunnel goes to the wrong shard.
     let other = if shard == fixture.id("a") { name("b") } else { name("a") };
-    assert_eq!(fixture.router.pin(key(1), &other, fixture.now), Ok(Outcome::Moved { from: shard }));
+    assert_eq!(fixture.router.pin(key(1), &other, fixture.now), Ok(PinEffect::Moved { from: shard }));
     assert!(!fixture.router.tunnel_opened(key(1), shard, fixture.now));
     assert_eq!(fixture.router.lookup(key(1), fixture.now).unwrap().tunnels, 2);
 }
@@ -136,20 +136,20 @@ fn decide_again_moves_unshared_pin_off_failed_shard() {
     let first = fixture.decide(1).shard;
     let again = |failed: &[ShardId]| fixture.router.decide_again(key(1), fixture.now, failed, None);
     let moved = again(&[first]).unwrap();
-    assert_eq!(moved.outcome, Outcome::Moved { from: first });
+    assert_eq!(moved.outcome, PinEffect::Moved { from: first });
     assert_ne!(moved.shard, first);
     assert_eq!(fixture.pin(1).epoch, 2);
     let last = again(&[first, moved.shard]).unwrap().shard;
     assert_eq!(again(&[first, moved.shard, last]), Err(Refusal::NoShard));
     assert_eq!(fixture.route(1), Route::Pinned(last));
     // Another request has used the pin, so the room stays (invariant 1).
-    assert_eq!(again(&[last]), Ok(Decision { shard: last, outcome: Outcome::Found }));
+    assert_eq!(again(&[last]), Ok(Decision { shard: last, outcome: PinEffect::Found }));
 }
 
 #[test]
 fn decide_again_does_not_move_shared_pin() {
     let fixture = Fixture::new(&["a", "b"]);
-    let found = |shard| Ok(Decision { shard, outcome: Outcome::Found });
+    let found = |shard| Ok(Decision { shard, outcome: PinEffect::Found });
     // The room stays on its shard if it has had a second decision, has an open tunnel, or was pinned by an operator.
     let shard = fixture.decide(1).shard;
     fixture.decide(1);

@@ -12,7 +12,7 @@ use router_core::{
     preference::Preference,
     registry::{ProbeKind, RegistrySettings, ShardInput},
     room::RoomKey,
-    router::{Outcome, Refusal, Router},
+    router::{PinEffect, Refusal, Router},
     shard::{Labels, ShardName, ShardState},
     time::Timestamp,
 };
@@ -91,7 +91,7 @@ impl TestCluster {
                 }
                 Output::Answer { ticket, result: Err(Refusal::Joining) } => self.refused.push((n, ticket)),
                 Output::Answer { ticket, result } => {
-                    self.creators += usize::from(result.expect("a shard accepts the room").outcome != Outcome::Found);
+                    self.creators += usize::from(result.expect("a shard accepts the room").outcome != PinEffect::Found);
                     self.completed.push((n, ticket));
                 }
                 Output::Event(ClusterEvent::Unconfirmed) => self.unconfirmed += 1,

@@ -13,7 +13,7 @@ use router_core::{
     pin::{DeciderId, Pin},
     registry::{Bindings, ProbeKind, RegistrySettings, ShardInput},
     room::RoomKey,
-    router::{Outcome, Router, RouterSettings},
+    router::{PinEffect, Router, RouterSettings},
     shard::{Labels, ShardId, ShardName, ShardSpec, ShardState},
 };
 
@@ -291,7 +291,7 @@ impl World {
             ClusterEvent::Claimed { outcome: ClaimOutcome::Fallback, .. } => self.count("fallbacks"),
             ClusterEvent::Decided { decision, .. } => {
                 self.count("decided");
-                if !matches!(decision.outcome, Outcome::Found) {
+                if !matches!(decision.outcome, PinEffect::Found) {
                     self.check_new_room(slot, decision.shard);
                 }
             }

@@ -4,7 +4,7 @@ use proxy_config::HaproxyServerKey;
 use proxy_routing::fixtures::{self, name};
 use router_core::{
     registry::ShardInput,
-    router::{Outcome, Route},
+    router::{PinEffect, Route},
 };
 
 use super::*;
@@ -73,11 +73,11 @@ impl Fixture {
     }
 
     /// Simulates a local request, which places the room if it has no pin.
-    fn request(&mut self, room: &str) -> (String, Outcome, Vec<String>) {
+    fn request(&mut self, room: &str) -> (String, PinEffect, Vec<String>) {
         let key = self.key(room);
         let decision = self.router.decide(key, self.now, &[], None).unwrap();
         let shard = self.router.shards().name(decision.shard).unwrap().clone();
-        if decision.outcome != Outcome::Found || !self.table.known.contains_key(&key) {
+        if decision.outcome != PinEffect::Found || !self.table.known.contains_key(&key) {
             self.table.used(key, &RoomName::new("", room), &shard, self.now);
         }
         let sent = self.apply_effects();

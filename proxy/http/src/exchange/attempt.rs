@@ -5,7 +5,7 @@ use std::time::Duration;
 use proxy_base::{socket_options, stream::OverTcp};
 use proxy_routing::{metrics::RequestOutcome, routing::Routed};
 
-use super::{Admitted, Client, Exchange, Failure, outcome, server::Server};
+use super::{Admitted, Client, Exchange, ExchangeFailure, outcome, server::Server};
 use crate::{
     http1::refusal::Refusal,
     pool::Connection,
@@ -25,7 +25,7 @@ impl Exchange<'_> {
         &mut self,
         client: &mut impl Client,
         outline: Option<Outline<'_>>,
-    ) -> Result<(Server, ResponseHead), Failure> {
+    ) -> Result<(Server, ResponseHead), ExchangeFailure> {
         let mut pooled = self.take_pooled().await?;
 
         loop {
@@ -38,7 +38,7 @@ impl Exchange<'_> {
 
             let mut server = self.start(connection, outline)?;
             match self.read_head(client, &mut server, outline).await {
-                Err(Failure::Response(_))
+                Err(ExchangeFailure::Response(_))
                     if is_reused && self.may_repeat() && server.with_socket(|socket| socket.received == 0) =>
                 {
                     self.attempts = 0;
@@ -54,7 +54,11 @@ impl Exchange<'_> {
     }
 
     /// Writes the request head and the buffered part of the body.
-    pub(super) fn start(&mut self, connection: Connection, outline: Option<Outline<'_>>) -> Result<Server, Failure> {
+    pub(super) fn start(
+        &mut self,
+        connection: Connection,
+        outline: Option<Outline<'_>>,
+    ) -> Result<Server, ExchangeFailure> {
         let Admitted { settings, request, ref origin, uses_pingora, .. } = self.admitted;
         self.check_body_length()?;
 
@@ -90,7 +94,7 @@ impl Exchange<'_> {
         client: &mut impl Client,
         server: &mut Server,
         outline: Option<Outline<'_>>,
-    ) -> Result<ResponseHead, Failure> {
+    ) -> Result<ResponseHead, ExchangeFailure> {
         let Admitted { settings, request, .. } = self.admitted;
         let method = outline.map_or(request.method, |outline| outline.method);
 
@@ -113,15 +117,15 @@ impl Exchange<'_> {
         &mut self,
         client: &mut impl Client,
         mut attempts: Attempts,
-    ) -> Result<Connection, Failure> {
+    ) -> Result<Connection, ExchangeFailure> {
         let Admitted { shared, settings, request, proxy_addresses, .. } = self.admitted;
         let failed = |routed: &Routed| outcome::count(shared, request, routed, RequestOutcome::ConnectFailed);
         let dial = upstream::dial(shared, &mut self.routed, &mut self.permit, &mut attempts, proxy_addresses, failed);
 
         let dialled = tokio::select! {
             biased;
-            dialled = dial => dialled.map_err(Failure::from),
-            () = client.gone() => Err(Failure::ClientGone),
+            dialled = dial => dialled.map_err(ExchangeFailure::from),
+            () = client.gone() => Err(ExchangeFailure::ClientGone),
         };
         self.attempts += attempts.count();
 

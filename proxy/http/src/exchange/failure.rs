@@ -7,7 +7,7 @@ use crate::{http1::refusal::Refusal, rules::response::ResponseError};
 
 /// Reason why a client does not receive a whole response.
 #[derive(Debug, Error)]
-pub(super) enum Failure {
+pub(super) enum ExchangeFailure {
     #[error("the client disconnected")]
     ClientGone,
     #[error(transparent)]
@@ -18,7 +18,7 @@ pub(super) enum Failure {
     Abandoned,
 }
 
-impl Failure {
+impl ExchangeFailure {
     /// Returns the error response for the client, or `None` if the client has disconnected.
     pub(super) fn refusal(&self) -> Option<Refusal> {
         match self {
@@ -29,13 +29,13 @@ impl Failure {
     }
 }
 
-impl From<Option<Refusal>> for Failure {
+impl From<Option<Refusal>> for ExchangeFailure {
     fn from(refusal: Option<Refusal>) -> Self {
         refusal.map_or(Self::ClientGone, Self::Refused)
     }
 }
 
-impl From<SpliceError> for Failure {
+impl From<SpliceError> for ExchangeFailure {
     fn from(error: SpliceError) -> Self {
         match error {
             SpliceError::ClientGone => Self::ClientGone,

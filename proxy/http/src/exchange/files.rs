@@ -7,7 +7,7 @@ use proxy_base::stream::SCRATCH_SIZE;
 use router_core::shard::ShardId;
 use tokio::time::sleep;
 
-use super::{Client, Exchange, Failure, wait::QUIET_TIMEOUT};
+use super::{Client, Exchange, ExchangeFailure, wait::QUIET_TIMEOUT};
 use crate::{
     fields::{FieldSink, decimal},
     file_cache::{self, ANONYMOUS_FIELDS, FileCopy, Identity, Key},
@@ -18,7 +18,7 @@ use crate::{
 
 impl Exchange<'_> {
     /// Responds with a copy of the requested file. Returns `false` if the request must be forwarded instead.
-    pub(super) async fn send_copy(&mut self, client: &mut impl Client) -> Result<bool, Failure> {
+    pub(super) async fn send_copy(&mut self, client: &mut impl Client) -> Result<bool, ExchangeFailure> {
         let Some((mut head, mut copy)) = self.find_copy(client).await? else { return Ok(false) };
         match head.value("content-length") {
             Some(length) if decimal(length) != Some(copy.len() as u64) => return Ok(false),
@@ -43,11 +43,11 @@ impl Exchange<'_> {
     }
 
     /// Sends a `HEAD` request to the shard, and returns the response with the matching copy.
-    async fn find_copy(&mut self, client: &mut impl Client) -> Result<Option<(ResponseHead, Bytes)>, Failure> {
+    async fn find_copy(&mut self, client: &mut impl Client) -> Result<Option<(ResponseHead, Bytes)>, ExchangeFailure> {
         let request = self.admitted.request;
         let outline = Outline { method: b"HEAD", target: request.target, only: None };
         let (server, head) = match self.request(client, Some(outline)).await {
-            Err(Failure::Response(_)) => return Ok(None),
+            Err(ExchangeFailure::Response(_)) => return Ok(None),
             result => result?,
         };
         self.release(server, &head);
@@ -64,7 +64,7 @@ impl Exchange<'_> {
         client: &mut impl Client,
         file: Key,
         identity: Identity,
-    ) -> Result<Option<Bytes>, Failure> {
+    ) -> Result<Option<Bytes>, ExchangeFailure> {
         let files = &self.admitted.shared.files;
         let entry = files.entry(file);
         if let Some(copy) = entry.copy.get() {
@@ -79,7 +79,7 @@ impl Exchange<'_> {
         let _fetching = tokio::select! {
             biased;
             guard = entry.fetching.lock() => guard,
-            () = client.gone() => return Err(Failure::ClientGone),
+            () = client.gone() => return Err(ExchangeFailure::ClientGone),
             guard = release_buffers => guard,
         };
         if let Some(copy) = entry.copy.get() {
@@ -88,7 +88,7 @@ impl Exchange<'_> {
 
         match Box::pin(self.fetch_file(client, file, identity)).await {
             Ok(copy) => Ok(entry.copy.get_or_init(|| copy.map(|copy| files.keep(copy))).clone()),
-            Err(Failure::ClientGone) => Err(Failure::ClientGone),
+            Err(ExchangeFailure::ClientGone) => Err(ExchangeFailure::ClientGone),
             Err(failure) => {
                 entry.copy.get_or_init(|| None);
                 files.forget(file);
@@ -102,7 +102,7 @@ impl Exchange<'_> {
         client: &mut impl Client,
         file: Key,
         identity: Identity,
-    ) -> Result<Option<FileCopy>, Failure> {
+    ) -> Result<Option<FileCopy>, ExchangeFailure> {
         let request = self.admitted.request;
 
         // During a rollout, the addresses of one shard can have different releases.
@@ -133,7 +133,7 @@ impl Exchange<'_> {
         target: &[u8],
         fields: &[&str],
         is_expected: impl FnOnce(ShardId, SocketAddr, &ResponseHead) -> bool,
-    ) -> Result<Option<(SocketAddr, FileCopy)>, Failure> {
+    ) -> Result<Option<(SocketAddr, FileCopy)>, ExchangeFailure> {
         let shared = self.admitted.shared;
         let Some(mut copy) = shared.files.start_copy(&shared.budgets) else { return Ok(None) };
 

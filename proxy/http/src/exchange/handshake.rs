@@ -16,7 +16,7 @@ use proxy_routing::{
 use router_core::shard::ShardId;
 use tokio::time::sleep;
 
-use super::{Admitted, Client, Exchange, Failure, outcome, server::Server};
+use super::{Admitted, Client, Exchange, ExchangeFailure, outcome, server::Server};
 use crate::{
     ProxyState,
     grace::{RESTART_TIMEOUT, wait_for_restart},
@@ -33,7 +33,7 @@ const RETRY_DELAY: Duration = Duration::from_millis(400);
 /// Timeout for a room's handshake with a slow shard. It is the default of nginx's `proxy_read_timeout`.
 const SLOW_HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(60);
 
-type Attempt = Result<(Server, ResponseHead), Failure>;
+type Attempt = Result<(Server, ResponseHead), ExchangeFailure>;
 
 /// A connection on which the server has accepted a WebSocket.
 pub(crate) struct Upgraded {
@@ -75,7 +75,7 @@ impl Exchange<'_> {
         }
     }
 
-    fn switch(&mut self, server: Server, head: &ResponseHead) -> Result<Upgraded, Failure> {
+    fn switch(&mut self, server: Server, head: &ResponseHead) -> Result<Upgraded, ExchangeFailure> {
         let (stream, frames) = server.into_upgraded().ok_or(ResponseError::Switch)?;
         (self.served.status, self.response_time) = (head.status, Some(self.admitted.started.elapsed()));
 
@@ -103,7 +103,7 @@ impl Exchange<'_> {
             let attempt = self.attempt(client).await;
 
             // Time spent waiting for a busy shard, or for one that the room is leaving, does not count.
-            let is_abandoned = matches!(attempt, Err(Failure::Abandoned));
+            let is_abandoned = matches!(attempt, Err(ExchangeFailure::Abandoned));
             let counted = if is_abandoned { Duration::ZERO } else { settings.upstream.connect_timeout };
             deadline += began.elapsed().saturating_sub(counted);
 
@@ -131,7 +131,7 @@ impl Exchange<'_> {
             };
             tokio::select! {
                 () = pause => {}
-                () = client.gone() => return Err(Failure::ClientGone),
+                () = client.gone() => return Err(ExchangeFailure::ClientGone),
             }
 
             // Time spent waiting for the shard to recover in its grace period does not count either.
@@ -186,8 +186,8 @@ impl Exchange<'_> {
 
         let result = match attempt {
             Ok((_, head)) if head.status == 101 => Ok(()),
-            Ok((_, head)) => Err(joining::Failure::Status(head.status)),
-            Err(_) if is_shard_fault(attempt) => Err(joining::Failure::NoResponse),
+            Ok((_, head)) => Err(joining::JoinFailure::Status(head.status)),
+            Err(_) if is_shard_fault(attempt) => Err(joining::JoinFailure::NoResponse),
             Err(_) => return,
         };
         join_steps::record_websocket(shared, &self.routed, request, result);
@@ -203,18 +203,18 @@ fn is_failure(attempt: &Attempt) -> bool {
 fn is_temporary(attempt: &Attempt) -> bool {
     match attempt {
         Ok((_, head)) => matches!(head.status, 502..=504),
-        Err(Failure::Response(ResponseError::Switch)) => false,
+        Err(ExchangeFailure::Response(ResponseError::Switch)) => false,
         Err(failure) => matches!(failure.refusal(), Some(Refusal::Unreachable | Refusal::ShardBroken)),
     }
 }
 
 fn is_shard_fault(attempt: &Attempt) -> bool {
-    is_temporary(attempt) || matches!(attempt, Err(Failure::Refused(Refusal::ShardTimeout)))
+    is_temporary(attempt) || matches!(attempt, Err(ExchangeFailure::Refused(Refusal::ShardTimeout)))
 }
 
 /// Resolves when a handshake should no longer wait for its response. A room's handshake waits for a busy shard for as
 /// long as the room does.
-async fn give_up(shared: &ProxyState, routed: &Routed, time_limit: Duration) -> Failure {
+async fn give_up(shared: &ProxyState, routed: &Routed, time_limit: Duration) -> ExchangeFailure {
     let started = Instant::now();
     if routed.room.is_none() {
         sleep(time_limit).await;
@@ -229,7 +229,7 @@ async fn give_up(shared: &ProxyState, routed: &Routed, time_limit: Duration) -> 
         sleep(RETRY_DELAY.min(time_limit)).await;
 
         if shared.routing.is_abandoned(routed) {
-            return Failure::Abandoned;
+            return ExchangeFailure::Abandoned;
         }
 
         // A shard that works through a crowd may still pass its checks.

@@ -7,7 +7,7 @@ use proxy_routing::{
     routing::Routed,
 };
 
-use super::{Admitted, Exchange, Failure};
+use super::{Admitted, Exchange, ExchangeFailure};
 use crate::{
     ProxyState,
     access_log::{self, EndedRequest, Served},
@@ -35,7 +35,7 @@ pub(super) fn count(shared: &ProxyState, request: &RequestInfo<'_>, routed: &Rou
     shared.counters(routed).tunnels.inc(outcome);
 }
 
-impl Failure {
+impl ExchangeFailure {
     pub(super) fn outcome(&self) -> RequestOutcome {
         match self.refusal() {
             None | Some(Refusal::WriteTimeout) => RequestOutcome::ClientGone,
@@ -52,7 +52,7 @@ impl Exchange<'_> {
     ///
     /// # Errors
     /// Fails if `result` is a failure, with the error response if the client can still receive one.
-    pub(super) fn finish(&mut self, result: Result<(), Failure>) -> Result<(), Option<LocalResponse>> {
+    pub(super) fn finish(&mut self, result: Result<(), ExchangeFailure>) -> Result<(), Option<LocalResponse>> {
         let Admitted { shared, settings, request, .. } = self.admitted;
         // The permit is not held while the client's connection closes, which can take time.
         self.permit = None;
@@ -80,7 +80,7 @@ impl Exchange<'_> {
             response
         });
 
-        self.log(Some(if let Failure::Refused(_) = failure { &refusal } else { &failure }));
+        self.log(Some(if let ExchangeFailure::Refused(_) = failure { &refusal } else { &failure }));
         Err(response)
     }
 

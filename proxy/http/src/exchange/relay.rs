@@ -10,7 +10,7 @@ use proxy_base::socket_options;
 use proxy_routing::routing::{PinOutcome, Routed};
 
 use super::{
-    Admitted, Client, Exchange, Failure,
+    Admitted, Client, Exchange, ExchangeFailure,
     server::Server,
     splice::{self, Splice},
 };
@@ -46,7 +46,7 @@ impl Exchange<'_> {
         client: &mut impl Client,
         mut server: Server,
         head: &ResponseHead,
-    ) -> Result<(), Failure> {
+    ) -> Result<(), ExchangeFailure> {
         self.response_time = Some(self.admitted.started.elapsed());
 
         let is_uploading = !server.has_request || !server.with_socket(|socket| socket.has_sent_all());
@@ -79,7 +79,7 @@ impl Exchange<'_> {
         client: &mut impl Client,
         server: &mut Server,
         head: &ResponseHead,
-    ) -> Result<(), Failure> {
+    ) -> Result<(), ExchangeFailure> {
         // The head does not wait for the body, but takes along what has arrived.
         let limit = client.read_limit();
         let first = poll_fn(|cx| Poll::Ready(server.poll_body(cx, limit))).await?;
@@ -121,7 +121,7 @@ impl Exchange<'_> {
         &mut self,
         client: &mut impl Client,
         server: &mut Server,
-    ) -> impl Future<Output = Result<(Bytes, bool), Failure>> {
+    ) -> impl Future<Output = Result<(Bytes, bool), ExchangeFailure>> {
         let limit = client.read_limit();
         self.wait(client, server, move |server, cx| server.poll_body(cx, limit))
     }
@@ -134,7 +134,7 @@ impl Exchange<'_> {
         delimiter: &mut Option<Delimiter>,
         part: Bytes,
         is_last: bool,
-    ) -> Result<(), Failure> {
+    ) -> Result<(), ExchangeFailure> {
         let (size, limit) = (part.len() as u64, self.admitted.settings.front.write_timeout);
 
         if let Some(delimiter) = *delimiter {
@@ -154,10 +154,10 @@ impl Exchange<'_> {
     pub(super) fn abort_if_incomplete(
         &self,
         client: &mut impl Client,
-        result: Result<(), Failure>,
-    ) -> Result<(), Failure> {
+        result: Result<(), ExchangeFailure>,
+    ) -> Result<(), ExchangeFailure> {
         if result.is_err() && self.served.status != 0 {
-            client.abort(matches!(result, Err(Failure::Refused(Refusal::WriteTimeout))));
+            client.abort(matches!(result, Err(ExchangeFailure::Refused(Refusal::WriteTimeout))));
         }
         result
     }
@@ -170,7 +170,7 @@ impl Exchange<'_> {
         server: &mut Server,
         start: Bytes,
         mut is_last: bool,
-    ) -> Result<(Bytes, bool), Failure> {
+    ) -> Result<(Bytes, bool), ExchangeFailure> {
         let mut seen = BytesMut::from(start);
         while bosh::session(&seen).is_none() && !is_last && seen.len() < MAX_SESSION_SEARCH_BYTES {
             let part;

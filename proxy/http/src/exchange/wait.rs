@@ -9,7 +9,7 @@ use std::{
 use proxy_base::socket_options;
 use tokio::time::Instant;
 
-use super::{Client, Exchange, Failure, server::Server};
+use super::{Client, Exchange, ExchangeFailure, server::Server};
 use crate::{http1::refusal::Refusal, limits::TRANSFER_BYTES, rules::response::ResponseError};
 
 /// Time without data from the server after which a request returns its share of the buffers budget. Long polls, event
@@ -28,7 +28,7 @@ impl Exchange<'_> {
         client: &mut impl Client,
         server: &mut Server,
         mut read: impl FnMut(&mut Server, &mut Context<'_>) -> Poll<Result<T, ResponseError>>,
-    ) -> impl Future<Output = Result<T, Failure>> {
+    ) -> impl Future<Output = Result<T, ExchangeFailure>> {
         let mut silence = None;
 
         poll_fn(move |cx| {
@@ -37,7 +37,7 @@ impl Exchange<'_> {
                 return Poll::Ready(Ok(value));
             }
             if !reads_client && !self.is_delivered && client.poll_gone(cx).is_ready() {
-                return Poll::Ready(Err(Failure::ClientGone));
+                return Poll::Ready(Err(ExchangeFailure::ClientGone));
             }
 
             let awaits_client = reads_client && !self.body.needs_continue();
@@ -58,7 +58,7 @@ impl Exchange<'_> {
         server: &mut Server,
         since: Instant,
         limit: Option<Duration>,
-    ) -> Poll<Failure> {
+    ) -> Poll<ExchangeFailure> {
         // The buffers of a blocked upload are full.
         let may_release = self.reservation.has_buffers() && server.with_socket(|socket| socket.has_sent_all());
 
@@ -84,7 +84,7 @@ impl Exchange<'_> {
         cx: &mut Context<'_>,
         client: &mut impl Client,
         server: &mut Server,
-    ) -> Result<bool, Failure> {
+    ) -> Result<bool, ExchangeFailure> {
         while server.with_socket(|socket| socket.poll_send(cx).is_ready() && !socket.is_stopped) && !server.has_request
         {
             if self.body.poll_receive(cx, client)?.is_pending() {

@@ -4,7 +4,7 @@ use std::{net::IpAddr, sync::Arc, time::Instant};
 
 use common::net::is_private;
 use proxy_routing::{
-    joining::Failure,
+    joining::JoinFailure,
     metrics::RequestOutcome,
     routing::{RequestTarget, Routed, service::Service},
 };
@@ -231,7 +231,7 @@ impl<'a, 'c, C: Client> Steps<'a, 'c, C> {
         }
 
         let peer = self.arrival.peer.ip().to_canonical();
-        let failure = Failure::NoUpgrade { is_from_front: is_private(peer) || self.settings.trusts(peer) };
+        let failure = JoinFailure::NoUpgrade { is_from_front: is_private(peer) || self.settings.trusts(peer) };
 
         join_steps::record_websocket(&self.handler.shared, routed, self.request, Err(failure));
         Err(HeadError::LostUpgrade.into())

@@ -7,7 +7,7 @@
 
 use std::{net::SocketAddr, sync::Arc, time::Instant as StdInstant};
 
-use proxy_routing::joining::{Failure, Subject};
+use proxy_routing::joining::{JoinFailure, Subject};
 use rustls::ServerConfig;
 use tokio::{
     net::TcpStream,
@@ -116,7 +116,11 @@ impl ConnectionHandler {
         match &done {
             Ok(Ok(())) => self.shared.routing.metrics.tls_joining().succeed(Subject::Tls),
             Ok(Err(error)) if error.is_certificate_rejection() => {
-                self.shared.routing.metrics.tls_joining().fail(Subject::Tls, Failure::Certificate, party(peer.ip()));
+                self.shared.routing.metrics.tls_joining().fail(
+                    Subject::Tls,
+                    JoinFailure::Certificate,
+                    party(peer.ip()),
+                );
             }
             _ => {}
         }

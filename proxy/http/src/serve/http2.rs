@@ -28,7 +28,7 @@ use tokio::time::{Instant, Sleep, sleep_until, timeout_at};
 
 use self::{
     close::End,
-    stream::{Endpoints, Outcome, Stream},
+    stream::{Endpoints, Stream, StreamOutcome},
     wakeup::Wakeup,
 };
 use super::{ConnectionHandler, LAST_REQUEST_TIMEOUT};
@@ -87,7 +87,7 @@ enum ConnectionError {
 
 /// The running requests of a connection. The futures are boxed, because `FuturesUnordered` keeps one entry allocated
 /// even while it is empty, and an unboxed entry would be large.
-type Requests<'a> = FuturesUnordered<BoxFuture<'a, Outcome>>;
+type Requests<'a> = FuturesUnordered<BoxFuture<'a, StreamOutcome>>;
 
 /// Serves an HTTP/2 connection in a new task, so that the much larger task for HTTP/1 is freed. `client` holds the
 /// connection permit. The first request must arrive before `deadline`.
@@ -290,8 +290,8 @@ impl Connection<'_, '_> {
         while let Some(mut cx) = self.requests_wakeup.take() {
             while let Poll::Ready(Some(outcome)) = self.requests.poll_next_unpin(&mut cx) {
                 self.idle_since = Instant::now();
-                self.cancelled = self.cancelled.saturating_add(u32::from(outcome == Outcome::Cancelled));
-                self.malformed += u32::from(outcome == Outcome::Malformed);
+                self.cancelled = self.cancelled.saturating_add(u32::from(outcome == StreamOutcome::Cancelled));
+                self.malformed += u32::from(outcome == StreamOutcome::Malformed);
             }
         }
 

@@ -15,7 +15,7 @@ use crate::{ProxyState, http1::refusal::Refusal};
 /// Interval at which a request that waits for a connection checks whether it still needs that shard.
 const RECHECK_INTERVAL: Duration = Duration::from_millis(400);
 
-pub(super) enum Failure {
+pub(super) enum ConnectFailure {
     Retryable(ConnectError),
     /// Another attempt would not help.
     Final(Refusal),
@@ -29,7 +29,7 @@ pub(super) async fn to(
     attempts: &Attempts,
     address: SocketAddr,
     client: Option<(SocketAddr, SocketAddr)>,
-) -> Result<ShardStream, Failure> {
+) -> Result<ShardStream, ConnectFailure> {
     let has_alternative =
         routed.service.is_some() || routed.pin == PinOutcome::SearchesBridge || !attempts.is_complete();
     let timeouts = {
@@ -45,9 +45,9 @@ pub(super) async fn to(
     };
 
     result.map_err(|error| match error {
-        ConnectError::Failed(error) if local_error::is_local(&error) => Failure::Final(Refusal::Overloaded),
-        ConnectError::Stalled if !has_alternative => Failure::Final(Refusal::ShardTimeout),
-        error => Failure::Retryable(error),
+        ConnectError::Failed(error) if local_error::is_local(&error) => ConnectFailure::Final(Refusal::Overloaded),
+        ConnectError::Stalled if !has_alternative => ConnectFailure::Final(Refusal::ShardTimeout),
+        error => ConnectFailure::Retryable(error),
     })
 }
 

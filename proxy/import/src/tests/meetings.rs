@@ -87,5 +87,5 @@ fn header_that_differs_between_listeners_is_not_set() {
     let Imported { yaml, notes, .. } = imported(&text, None, Path::new("/"));
 
     assert!(!yaml.unwrap().contains("request_headers"));
-    assert_eq!(notes.iter().filter(|note| matches!(note.verdict, Verdict::NotCarried(_))).count(), 2, "{notes:#?}");
+    assert_eq!(notes.iter().filter(|note| matches!(note.verdict, LineVerdict::NotCarried(_))).count(), 2, "{notes:#?}");
 }

@@ -16,7 +16,7 @@ use crate::{
     report::Report,
     sections::{Block, Line},
     tokens::Tokens,
-    verdict::{Verdict, carried, not_carried},
+    verdict::{LineVerdict, carried, not_carried},
 };
 
 /// Translates the rules of a section that deny rooms.
@@ -94,7 +94,7 @@ impl Conditions {
     }
 
     /// Returns the verdict for a line that denies rooms, or that sets a variable for such a rule.
-    fn read(&self, tokens: &mut Tokens<'_>, context: &ImportContext<'_>, draft: &mut Draft) -> Option<Verdict> {
+    fn read(&self, tokens: &mut Tokens<'_>, context: &ImportContext<'_>, draft: &mut Draft) -> Option<LineVerdict> {
         let line = tokens.line;
         if !is_deny_rule(line) {
             // A map can have any purpose. It is a ban list only if a deny rule tests its result.

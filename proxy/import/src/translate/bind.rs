@@ -14,7 +14,7 @@ use crate::{
     report::Report,
     sections::Line,
     tokens::Tokens,
-    verdict::{Verdict, built_in, carried, not_carried},
+    verdict::{LineVerdict, built_in, carried, not_carried},
 };
 
 /// An address on which Roompin listens.
@@ -234,7 +234,7 @@ fn tls_option<'a>(word: &'a str, tokens: &mut Tokens<'a>, min_version: &mut Opti
 }
 
 /// Translates `ssl-default-bind-options`.
-pub(super) fn defaults(tokens: &mut Tokens<'_>, draft: &mut Draft) -> Verdict {
+pub(super) fn defaults(tokens: &mut Tokens<'_>, draft: &mut Draft) -> LineVerdict {
     let mut version = None;
     while let Some(word) = tokens.take() {
         tls_option(word, tokens, &mut version);

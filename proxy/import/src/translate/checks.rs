@@ -12,7 +12,7 @@ use crate::{
     sections::Line,
     tokens::Tokens,
     units::parse_duration,
-    verdict::{Verdict, built_in, carried, not_carried},
+    verdict::{LineVerdict, built_in, carried, not_carried},
 };
 
 const DIRECTIVES: [&str; 4] = ["option httpchk", "http-check send", "http-check expect", "timeout check"];
@@ -66,7 +66,7 @@ pub(super) fn read(input: &Input<'_>, roles: &Roles, draft: &mut Draft, report: 
     }
 }
 
-fn translate(tokens: &mut Tokens<'_>, input: &Input<'_>, checks: &mut Checks) -> Verdict {
+fn translate(tokens: &mut Tokens<'_>, input: &Input<'_>, checks: &mut Checks) -> LineVerdict {
     let mut path = None;
     let mut host = None;
     match (tokens.line.word(0), tokens.word()) {
@@ -127,7 +127,7 @@ fn set(name: &str, value: String, field: &mut Option<String>, input: &Input<'_>,
     }
 }
 
-fn timeout(tokens: &mut Tokens<'_>, checks: &mut Checks) -> Verdict {
+fn timeout(tokens: &mut Tokens<'_>, checks: &mut Checks) -> LineVerdict {
     let Some(timeout) = parse_duration(tokens.word()) else { return not_carried("invalid duration") };
     if timeout == 0 {
         return built_in("a health check times out after 1s");

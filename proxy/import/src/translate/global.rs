@@ -8,7 +8,7 @@ use crate::{
     report::Report,
     tokens::Tokens,
     units::{format_duration, parse_duration},
-    verdict::{Verdict, built_in, carried, not_carried},
+    verdict::{LineVerdict, built_in, carried, not_carried},
 };
 
 const HOUR: u64 = 3_600_000;
@@ -89,7 +89,7 @@ pub(super) fn read(input: &Input<'_>, draft: &mut Draft, report: &mut Report) {
     }
 }
 
-fn global(tokens: &mut Tokens<'_>, draft: &mut Draft) -> Verdict {
+fn global(tokens: &mut Tokens<'_>, draft: &mut Draft) -> LineVerdict {
     match tokens.line.word(0) {
         "nbthread" => match tokens.word().parse().ok().filter(|n| (1..=1024).contains(n)) {
             Some(threads) => {
@@ -134,7 +134,7 @@ fn global(tokens: &mut Tokens<'_>, draft: &mut Draft) -> Verdict {
     }
 }
 
-fn resolvers(tokens: &mut Tokens<'_>, draft: &mut Draft) -> Verdict {
+fn resolvers(tokens: &mut Tokens<'_>, draft: &mut Draft) -> LineVerdict {
     match (tokens.line.word(0), tokens.word()) {
         ("nameserver", _) => {
             let text = tokens.word();
@@ -161,7 +161,7 @@ fn resolvers(tokens: &mut Tokens<'_>, draft: &mut Draft) -> Verdict {
 }
 
 /// Translates a line of a frontend that only serves statistics.
-fn statistics(tokens: &mut Tokens<'_>, draft: &mut Draft) -> Verdict {
+fn statistics(tokens: &mut Tokens<'_>, draft: &mut Draft) -> LineVerdict {
     let line = tokens.line;
     match (line.word(0), line.word(1)) {
         ("bind", _) => {

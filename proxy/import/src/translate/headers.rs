@@ -14,7 +14,7 @@ use crate::{
     report::Report,
     sections::Line,
     tokens::Tokens,
-    verdict::{Verdict, built_in, carried, not_carried},
+    verdict::{LineVerdict, built_in, carried, not_carried},
 };
 
 /// The headers that Roompin sends to servers, with HAProxy's expressions for the same values.
@@ -161,7 +161,7 @@ fn response_header<'a>(
     input: &Input<'_>,
     field: &str,
     rules: &mut Vec<ResponseRule<'a>>,
-) -> Verdict {
+) -> LineVerdict {
     let action = tokens.word();
     let name = tokens.word();
     let value = if action == "del-header" { "" } else { tokens.word() };
@@ -199,7 +199,7 @@ fn request_header<'a>(
     listeners: &[&Listener],
     may_distrust: bool,
     draft: &mut Draft,
-) -> Verdict {
+) -> LineVerdict {
     let (name, value) = match tokens.word() {
         header if tokens.line.word(0) == "reqadd" => header.split_once(':').unwrap_or_default(),
         _ => (tokens.word(), tokens.word()),

@@ -2,7 +2,7 @@
 
 use crate::{
     tokens::Tokens,
-    verdict::{Verdict, built_in, not_carried},
+    verdict::{LineVerdict, built_in, not_carried},
 };
 
 pub(super) const LOGS: &str = "logs go to stderr; see log.format and log.access";
@@ -78,7 +78,7 @@ const REASONS: [(&[&str], &str); 7] = [
 ];
 
 /// Returns a verdict for a line that has no effect on traffic, in any mode.
-pub(super) fn without_effect(tokens: &mut Tokens<'_>) -> Option<Verdict> {
+pub(super) fn without_effect(tokens: &mut Tokens<'_>) -> Option<LineVerdict> {
     let line = tokens.line;
     let words = if line.word(0) == "no" { (line.word(1), line.word(2)) } else { (line.word(0), line.word(1)) };
     let reason = match words {
@@ -96,7 +96,7 @@ pub(super) fn without_effect(tokens: &mut Tokens<'_>) -> Option<Verdict> {
 }
 
 /// Returns the verdict for a line of an HTTP section that no translator has handled.
-pub(super) fn verdict(tokens: &mut Tokens<'_>) -> Verdict {
+pub(super) fn verdict(tokens: &mut Tokens<'_>) -> LineVerdict {
     let line = tokens.line;
     match (line.word(0), tokens.word()) {
         ("mode", "http") => built_in("Roompin always proxies HTTP and WebSocket"),

@@ -18,7 +18,7 @@ use crate::{
     sections::Line,
     tokens::Tokens,
     units::parse_duration,
-    verdict::{Verdict, built_in, carried, not_carried},
+    verdict::{LineVerdict, built_in, carried, not_carried},
 };
 
 /// Maximum number of a `bind` line's ports that are followed to their listeners.
@@ -387,7 +387,7 @@ fn server_options(tokens: &mut Tokens<'_>) {
 }
 
 /// Returns the verdict for a line of the translated TCP sections that has no verdict yet.
-fn other_line(tokens: &mut Tokens<'_>) -> Verdict {
+fn other_line(tokens: &mut Tokens<'_>) -> LineVerdict {
     if let Some(verdict) = known::without_effect(tokens) {
         return verdict;
     }

@@ -8,7 +8,7 @@ use crate::{
     report::Report,
     sections::{Block, Line},
     tokens::Tokens,
-    verdict::{Verdict, built_in, carried, not_carried},
+    verdict::{LineVerdict, built_in, carried, not_carried},
 };
 
 /// The start of the names of Roompin replicas among HAProxy's peers.
@@ -46,7 +46,7 @@ fn shares_machine(input: &Input<'_>, section: &Block, own_name: &str) -> bool {
     is_loopback || addresses.any(|address| address.rsplit_once(':').is_some_and(|(host, _)| host == own_host))
 }
 
-fn peer(tokens: &mut Tokens<'_>, own_name: &str, draft: &mut Draft) -> Verdict {
+fn peer(tokens: &mut Tokens<'_>, own_name: &str, draft: &mut Draft) -> LineVerdict {
     let name = tokens.word();
     let text = tokens.word();
     if !is_protocol_name(name) {

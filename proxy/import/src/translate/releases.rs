@@ -11,7 +11,7 @@ use super::super::{
     report::Report,
     sections::{Block, Line, LineId},
 };
-use crate::verdict::{Verdict, carried, not_carried};
+use crate::verdict::{LineVerdict, carried, not_carried};
 
 /// The key that is looked up in a map.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -49,7 +49,7 @@ pub(super) struct Releases {
     /// The tenants in the draft, in lower case.
     tenants: HashSet<String>,
     /// The verdict for each tenant map that has been imported, by file name.
-    tenant_maps: HashMap<String, Verdict>,
+    tenant_maps: HashMap<String, LineVerdict>,
 }
 
 impl Releases {
@@ -137,7 +137,13 @@ impl Releases {
         this
     }
 
-    fn apply_lookup(&mut self, lookup: &Lookup, map: &Map, backends: &BTreeSet<&str>, draft: &mut Draft) -> Verdict {
+    fn apply_lookup(
+        &mut self,
+        lookup: &Lookup,
+        map: &Map,
+        backends: &BTreeSet<&str>,
+        draft: &mut Draft,
+    ) -> LineVerdict {
         match &lookup.lookup_key {
             LookupKey::Constant(word) => {
                 let value = map.first.get(word).map(|&index| &map.entries[index].1);
@@ -170,7 +176,7 @@ impl Releases {
     }
 
     /// Adds all tenants of a map to the draft, or none if they exceed the limit. A tenant's first entry wins.
-    fn add_tenants(&mut self, file: &str, map: &Map, backends: &BTreeSet<&str>, draft: &mut Draft) -> Verdict {
+    fn add_tenants(&mut self, file: &str, map: &Map, backends: &BTreeSet<&str>, draft: &mut Draft) -> LineVerdict {
         let mut added = Vec::new();
         let mut keys = HashSet::new();
         for (tenant, backend) in map.entries.iter().filter(|(_, backend)| backends.contains(backend.as_str())) {

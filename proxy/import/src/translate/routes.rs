@@ -42,7 +42,7 @@ enum Destination<'r> {
 
 /// The result for a host and path on one listener.
 #[derive(Clone, Debug, PartialEq, Eq)]
-struct Outcome<'r> {
+struct RouteResult<'r> {
     destination: Destination<'r>,
     /// Boxed to save memory: most classes of requests have no settings, and there can be millions of classes.
     settings: Option<Box<Settings>>,
@@ -50,7 +50,7 @@ struct Outcome<'r> {
     allow: Vec<IpNet>,
 }
 
-impl<'r> Outcome<'r> {
+impl<'r> RouteResult<'r> {
     fn new(destination: Destination<'r>, settings: Settings) -> Self {
         Self { destination, settings: (settings != Settings::default()).then(|| settings.into()), allow: Vec::new() }
     }
@@ -62,7 +62,7 @@ struct Entry<'r> {
     paths: Vec<Pattern>,
     /// Indices of the listeners.
     listeners: Vec<usize>,
-    outcome: Outcome<'r>,
+    outcome: RouteResult<'r>,
 }
 
 /// The routes, before the servers of their backends are known.
@@ -131,7 +131,8 @@ impl<'r> Table<'r> {
             }
         }
 
-        let reaches_shards = |outcomes: &[Outcome<'_>]| outcomes.iter().any(|it| it.destination == Destination::Shards);
+        let reaches_shards =
+            |outcomes: &[RouteResult<'_>]| outcomes.iter().any(|it| it.destination == Destination::Shards);
         let shard_hosts = classes.iter().filter(|class| reaches_shards(&class.2)).map(|class| class.0).collect();
         Ok(Self { entries, listeners, forwarded: evaluator.forwarded, shard_hosts })
     }
@@ -217,11 +218,11 @@ fn sort_general_first(patterns: &mut [&Pattern]) {
 }
 
 /// A host, a path, and their outcome on each listener.
-type Class<'r> = (&'r Pattern, &'r Pattern, Vec<Outcome<'r>>);
+type Class<'r> = (&'r Pattern, &'r Pattern, Vec<RouteResult<'r>>);
 
 /// Builds the routes for classes that are ordered from general to specific. Returns `None` if there are too many.
 fn entries<'r: 'c, 'c>(classes: impl Iterator<Item = &'c Class<'r>>) -> Option<Vec<Entry<'r>>> {
-    let unrouted = Outcome::new(Destination::Shards, Settings::default());
+    let unrouted = RouteResult::new(Destination::Shards, Settings::default());
     let mut entries: Vec<Entry<'r>> = Vec::new();
     for (host, path, outcomes) in classes {
         for (listener, outcome) in outcomes.iter().enumerate() {
@@ -275,7 +276,7 @@ struct Evaluator<'r> {
 impl<'r> Evaluator<'r> {
     /// Combines the outcomes for all client networks into one. A route can only deny the clients outside a list of
     /// networks, so any other dependence on the client's address is reported as a difference from HAProxy.
-    fn outcome(&mut self, listener: usize, request: Request<'_>, report: &mut Report) -> Outcome<'r> {
+    fn outcome(&mut self, listener: usize, request: Request<'_>, report: &mut Report) -> RouteResult<'r> {
         const DENIED: Destination<'_> = Destination::Reply(FORBIDDEN);
         let mut matched = Vec::new();
         let mut resolve = |source| self.resolve(Request { source, ..request }, &mut matched, report);
@@ -300,7 +301,7 @@ impl<'r> Evaluator<'r> {
         let is_allow_list = others.destination == DENIED
             && different.iter().all(|(network, to)| to == first && has_no_exception(network));
         if is_allow_list {
-            return Outcome { allow: different.iter().map(|(network, _)| *network).collect(), ..first.clone() };
+            return RouteResult { allow: different.iter().map(|(network, _)| *network).collect(), ..first.clone() };
         }
 
         let uses_source = |rule: &&Rule<'_>| rule.condition.tests().any(|test| matches!(test, Test::Source { .. }));
@@ -319,7 +320,7 @@ impl<'r> Evaluator<'r> {
         request: Request<'_>,
         matched: &mut Vec<&'r Rule<'r>>,
         report: &mut Report,
-    ) -> (Outcome<'r>, Option<usize>) {
+    ) -> (RouteResult<'r>, Option<usize>) {
         let frontend = request.listener.frontend;
         let earlier = matched.len();
         let (destination, selected) = self.destination(request, matched);
@@ -329,7 +330,7 @@ impl<'r> Evaluator<'r> {
 
         let mut settings = self.edits.apply(self.rules, &sections, request, role, report);
         settings.response_headers = matched[earlier..].last().map(|rule| rule.headers.clone()).unwrap_or_default();
-        (Outcome::new(destination, settings), backend)
+        (RouteResult::new(destination, settings), backend)
     }
 
     /// Returns the destination of a request, and the backend that the frontend has selected.

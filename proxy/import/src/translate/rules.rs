@@ -17,7 +17,7 @@ use crate::{
     report::Report,
     sections::Line,
     tokens::Tokens,
-    verdict::{Verdict, carried, not_carried},
+    verdict::{LineVerdict, carried, not_carried},
 };
 
 /// The start of the action that redirects to HTTPS.
@@ -235,7 +235,7 @@ impl<'a> Reader<'a, '_> {
     }
 
     /// Translates `monitor-uri` or `default_backend`.
-    fn setting(&mut self, tokens: &mut Tokens<'a>) -> Verdict {
+    fn setting(&mut self, tokens: &mut Tokens<'a>) -> LineVerdict {
         let line = tokens.line;
         let value = tokens.word();
         if line.word(0) == "default_backend" {
@@ -255,7 +255,7 @@ impl<'a> Reader<'a, '_> {
     }
 
     /// Translates a rule. Returns `None` for other lines, and for actions that do not end the evaluation.
-    fn rule(&mut self, tokens: &mut Tokens<'a>) -> Option<Verdict> {
+    fn rule(&mut self, tokens: &mut Tokens<'a>) -> Option<LineVerdict> {
         let line = tokens.line;
         let (phase, action) = match line.word(0) {
             "use_backend" => return self.use_backend(tokens),
@@ -296,7 +296,7 @@ impl<'a> Reader<'a, '_> {
         })
     }
 
-    fn use_backend(&mut self, tokens: &mut Tokens<'a>) -> Option<Verdict> {
+    fn use_backend(&mut self, tokens: &mut Tokens<'a>) -> Option<LineVerdict> {
         let line = tokens.line;
         let name = tokens.word();
 
@@ -324,7 +324,7 @@ impl<'a> Reader<'a, '_> {
     }
 
     /// Translates `use_backend %[req.hdr(host),lower,map(FILE,DEFAULT)]` into one rule for each entry of the map.
-    fn host_map(&mut self, name: &str, tokens: &mut Tokens<'a>) -> Option<Result<Verdict, String>> {
+    fn host_map(&mut self, name: &str, tokens: &mut Tokens<'a>) -> Option<Result<LineVerdict, String>> {
         let (sample, call) = name.strip_prefix("%[")?.strip_suffix(")]")?.split_once(",map")?;
         let (method, arguments) = call.split_once('(')?;
         let sample = sample.to_ascii_lowercase().replace(",lower", "").replace(",field(1,:)", "");

@@ -22,7 +22,7 @@ use crate::{
     limits::MAX_LOOKUPS,
     report::Report,
     tokens::Tokens,
-    verdict::{Verdict, carried, not_carried},
+    verdict::{LineVerdict, carried, not_carried},
 };
 
 /// The route actions, as YAML fields, that forward requests to each backend. A backend without servers has none.
@@ -169,9 +169,9 @@ struct Service {
 }
 
 impl Service {
-    fn add(&mut self, server: &Server<'_>, input: &Input<'_>, tokens: &mut Tokens<'_>) -> Verdict {
+    fn add(&mut self, server: &Server<'_>, input: &Input<'_>, tokens: &mut Tokens<'_>) -> LineVerdict {
         if server.options.disabled || (server.options.weight == Some(0)) {
-            return Verdict::NotNeeded("this server receives no requests".into());
+            return LineVerdict::NotNeeded("this server receives no requests".into());
         }
 
         let address = match &server.address {
@@ -227,7 +227,7 @@ impl Shards {
         backend: &Backend<'_, '_>,
         tokens: &mut Tokens<'_>,
         draft: &mut Draft,
-    ) -> Verdict {
+    ) -> LineVerdict {
         let Server { name, address, slots, options } = server;
         let is_dns = matches!(address, ShardAddress::Host { .. }) && slots.is_none();
         let state = state(&options, is_dns, tokens);

@@ -12,7 +12,7 @@ use crate::{
     sections::Line,
     tokens::Tokens,
     units::{format_duration, parse_duration},
-    verdict::{Verdict, built_in, carried, not_carried},
+    verdict::{LineVerdict, built_in, carried, not_carried},
 };
 
 const SECOND: u64 = 1_000;
@@ -127,7 +127,7 @@ pub(super) fn route_timeout(tokens: &mut Tokens<'_>) -> Result<String, &'static 
 
 impl Setting {
     /// Translates a line. `chosen` holds the field's value if an earlier line has set it.
-    fn translate(&self, tokens: &mut Tokens<'_>, chosen: &mut Option<String>, draft: &mut Draft) -> Verdict {
+    fn translate(&self, tokens: &mut Tokens<'_>, chosen: &mut Option<String>, draft: &mut Draft) -> LineVerdict {
         let name = format!("{}.{}", self.section, self.field);
         let is_timeout = tokens.line.word(0) == "timeout";
         let value = if is_timeout {

@@ -18,7 +18,7 @@ use crate::{
     sections::{Block, Line},
     tokens::Tokens,
     units::{format_duration, parse_duration, size},
-    verdict::{Verdict, carried, not_carried},
+    verdict::{LineVerdict, carried, not_carried},
 };
 
 const WEEK: u64 = 7 * 86_400_000;
@@ -145,7 +145,7 @@ fn set_parameters(keys: &Keys, draft: &mut Draft) {
 }
 
 /// Translates `stick on`, `stick match` and `stick store-request`.
-fn rule(tokens: &mut Tokens<'_>, keys: &Keys) -> Verdict {
+fn rule(tokens: &mut Tokens<'_>, keys: &Keys) -> LineVerdict {
     let Some(key) = key(tokens.line) else {
         return not_carried("stickiness is based on requests, not on responses");
     };
@@ -207,7 +207,7 @@ fn name(line: &Line, block: &Block) -> String {
     if line.word(0) == "table" { format!("{}/{}", block.name, line.word(1)) } else { block.name.clone() }
 }
 
-fn table(tokens: &mut Tokens<'_>, block: &Block, has_peers: bool, draft: &mut Draft) -> Verdict {
+fn table(tokens: &mut Tokens<'_>, block: &Block, has_peers: bool, draft: &mut Draft) -> LineVerdict {
     let name = name(tokens.line, block);
     if !is_protocol_name(&name) {
         return not_carried("the name of a table must be 1 to 255 visible ASCII characters: rename it in HAProxy");

@@ -48,34 +48,37 @@ pub(super) struct Target<'a> {
     pub(super) timeout: Duration,
 }
 
-pub(super) enum Failure {
+pub(super) enum InspectionFailure {
     Fault(Fault),
     /// The operation failed for a reason that says nothing about the shard, such as a lack of local file descriptors.
     Inconclusive,
 }
 
-impl From<Fault> for Failure {
+impl From<Fault> for InspectionFailure {
     fn from(fault: Fault) -> Self {
         Self::Fault(fault)
     }
 }
 
-fn web_failure(error: impl fmt::Display) -> Failure {
+fn web_failure(error: impl fmt::Display) -> InspectionFailure {
     Fault::WebServer(error.to_string()).into()
 }
 
-fn stream_failure(error: impl fmt::Display) -> Failure {
+fn stream_failure(error: impl fmt::Display) -> InspectionFailure {
     Fault::Stream(error.to_string()).into()
 }
 
 /// Runs `step` for up to `limit`, and returns `None` if it times out. If the timer fires much too late, this process
-/// was stalled, so the result is `Failure::Inconclusive` instead.
-async fn timed<T>(limit: Duration, step: impl Future<Output = Result<T, Failure>>) -> Result<Option<T>, Failure> {
+/// was stalled, so the result is `InspectionFailure::Inconclusive` instead.
+async fn timed<T>(
+    limit: Duration,
+    step: impl Future<Output = Result<T, InspectionFailure>>,
+) -> Result<Option<T>, InspectionFailure> {
     let deadline = Instant::now() + limit;
 
     match timeout_at(deadline, step).await {
         Ok(result) => result.map(Some),
-        Err(_) if deadline.elapsed() > MAX_TIMER_DELAY => Err(Failure::Inconclusive),
+        Err(_) if deadline.elapsed() > MAX_TIMER_DELAY => Err(InspectionFailure::Inconclusive),
         Err(_) => Ok(None),
     }
 }
@@ -86,8 +89,9 @@ impl Target<'_> {
         Request::new(method, &self.jitsi.path_of(resource), Some(self.jitsi), &self.jitsi.domain)
     }
 
-    async fn connect(self) -> Result<ShardStream, Failure> {
-        let classify = |error| if local_error::is_local(&error) { Failure::Inconclusive } else { web_failure(error) };
+    async fn connect(self) -> Result<ShardStream, InspectionFailure> {
+        let classify =
+            |error| if local_error::is_local(&error) { InspectionFailure::Inconclusive } else { web_failure(error) };
         let connect = async { self.connector.connect_any(self.addresses, Duration::MAX).await.map_err(classify) };
 
         timed(self.timeout, connect).await?.ok_or_else(|| Fault::Timeout("a connection".into()).into())
@@ -105,7 +109,7 @@ impl Web {
         target: Target<'_>,
         method: Method,
         resource: &str,
-    ) -> Result<(u16, Vec<u8>), Failure> {
+    ) -> Result<(u16, Vec<u8>), InspectionFailure> {
         self.send(target, &target.request(method, resource), MAX_FILE_BYTES).await
     }
 
@@ -116,7 +120,7 @@ impl Web {
         target: Target<'_>,
         request: &Request,
         max_bytes: usize,
-    ) -> Result<(u16, Vec<u8>), Failure> {
+    ) -> Result<(u16, Vec<u8>), InspectionFailure> {
         self.exchange(target, request, max_bytes).await.map(|(head, body)| (head.status, body))
     }
 
@@ -126,7 +130,7 @@ impl Web {
         target: Target<'_>,
         request: &Request,
         max_bytes: usize,
-    ) -> Result<(ResponseHead, Vec<u8>), Failure> {
+    ) -> Result<(ResponseHead, Vec<u8>), InspectionFailure> {
         let exchange = async {
             self.0.take_if(|connection| !connection.is_reusable());
             let mut connection = match self.0.take() {
@@ -189,7 +193,7 @@ pub(super) struct Xmpp {
 }
 
 impl Xmpp {
-    pub(super) async fn open(target: Target<'_>, path: &str, domain: &str) -> Result<Self, Failure> {
+    pub(super) async fn open(target: Target<'_>, path: &str, domain: &str) -> Result<Self, InspectionFailure> {
         let host = &target.jitsi.domain;
         let origin = format!("https://{host}");
         let mut request = format!("ws://{host}{path}").into_client_request().map_err(stream_failure)?;
@@ -231,7 +235,7 @@ impl Xmpp {
         Ok(xmpp)
     }
 
-    async fn start_stream(&mut self) -> Result<Stanza, Failure> {
+    async fn start_stream(&mut self) -> Result<Stanza, InspectionFailure> {
         let open = format!("<open xmlns='{FRAMING}' to='{}' version='1.0'/>", self.domain);
         let response = self.exchange(open, |it| it.has("features") || it.has("error")).await?.ok_or_else(silence)?;
 
@@ -239,7 +243,7 @@ impl Xmpp {
     }
 
     /// Tries to log in with SASL `ANONYMOUS`, which needs no password. Returns whether the shard accepted the login.
-    pub(super) async fn log_in(&mut self) -> Result<bool, Failure> {
+    pub(super) async fn log_in(&mut self) -> Result<bool, InspectionFailure> {
         let Some(features) = self.authenticate().await? else { return Ok(false) };
         self.offers_stream_management = features.has("sm");
 
@@ -254,7 +258,7 @@ impl Xmpp {
     }
 
     /// Returns the features of the authenticated stream, or `None` if the shard refuses a client without credentials.
-    pub(super) async fn authenticate(&mut self) -> Result<Option<Stanza>, Failure> {
+    pub(super) async fn authenticate(&mut self) -> Result<Option<Stanza>, InspectionFailure> {
         if !self.offers_anonymous {
             return Ok(None);
         }
@@ -265,7 +269,7 @@ impl Xmpp {
     }
 
     /// Returns the ID with which another connection can resume this session (XEP-0198), if the shard offers that.
-    pub(super) async fn enable_resumption(&mut self) -> Result<Option<String>, Failure> {
+    pub(super) async fn enable_resumption(&mut self) -> Result<Option<String>, InspectionFailure> {
         if !self.offers_stream_management {
             return Ok(None);
         }
@@ -276,26 +280,26 @@ impl Xmpp {
         // The ID goes into a URL and into XML.
         match response.id {
             Some(id) if !id.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"-_".contains(&byte)) => {
-                Err(Failure::Inconclusive)
+                Err(InspectionFailure::Inconclusive)
             }
             id => Ok(id),
         }
     }
 
-    pub(super) async fn resume(&mut self, id: &str) -> Result<bool, Failure> {
+    pub(super) async fn resume(&mut self, id: &str) -> Result<bool, InspectionFailure> {
         let resume = format!("<resume xmlns='{STREAM_MANAGEMENT}' h='0' previd='{id}'/>");
         let response = self.exchange(resume, |it| it.has("resumed") || it.has("failed")).await?.ok_or_else(silence)?;
         Ok(response.has("resumed"))
     }
 
     /// Sends an XMPP ping to `to`. Returns the response, which may be an error stanza, or `None` after the timeout.
-    pub(super) async fn ping(&mut self, to: &str) -> Result<Option<Stanza>, Failure> {
+    pub(super) async fn ping(&mut self, to: &str) -> Result<Option<Stanza>, InspectionFailure> {
         self.request(&format!("type='get' to='{to}'"), PING).await
     }
 
     /// Pings Jicofo, and also accepts the response to an earlier ping, because a slow Jicofo is not dead. Returns `None`
     /// only if Prosody responded promptly throughout the wait, which it would not if it were the cause of the delay.
-    pub(super) async fn ping_jicofo(&mut self, focus: &str) -> Result<Option<Stanza>, Failure> {
+    pub(super) async fn ping_jicofo(&mut self, focus: &str) -> Result<Option<Stanza>, InspectionFailure> {
         let is_from_jicofo = |stanza: &Stanza| stanza.id.as_deref() == Some(JICOFO_PING_ID);
         let ping = |id: &str, to: &str| format!("<iq xmlns='jabber:client' id='{id}' type='get' to='{to}'>{PING}</iq>");
 
@@ -326,7 +330,11 @@ impl Xmpp {
     }
 
     /// Sends an IQ stanza. Returns the response, which may be an error stanza, or `None` after the timeout.
-    pub(super) async fn request(&mut self, attributes: &str, payload: &str) -> Result<Option<Stanza>, Failure> {
+    pub(super) async fn request(
+        &mut self,
+        attributes: &str,
+        payload: &str,
+    ) -> Result<Option<Stanza>, InspectionFailure> {
         let id = self.next_id();
         let iq = format!("<iq xmlns='jabber:client' id='{id}' {attributes}>{payload}</iq>");
         self.exchange(iq, |stanza| stanza.id.as_ref() == Some(&id)).await
@@ -336,7 +344,7 @@ impl Xmpp {
         &mut self,
         text: String,
         is_response: impl Fn(&Stanza) -> bool,
-    ) -> Result<Option<Stanza>, Failure> {
+    ) -> Result<Option<Stanza>, InspectionFailure> {
         timed(self.timeout, self.receive(Some(text), is_response)).await
     }
 
@@ -345,7 +353,7 @@ impl Xmpp {
         &mut self,
         request: Option<String>,
         is_response: impl Fn(&Stanza) -> bool,
-    ) -> Result<Stanza, Failure> {
+    ) -> Result<Stanza, InspectionFailure> {
         if let Some(text) = request {
             self.socket.send(Message::text(text)).await.map_err(stream_failure)?;
         }
@@ -381,6 +389,6 @@ impl Drop for Xmpp {
     }
 }
 
-fn silence() -> Failure {
+fn silence() -> InspectionFailure {
     Fault::Timeout("a request to Prosody".into()).into()
 }

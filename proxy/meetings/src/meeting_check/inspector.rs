@@ -20,7 +20,7 @@ use super::{
     Pairing,
     application::{self, Watcher},
     audit::OpenLogin,
-    client::{Failure, MAX_FILE_BYTES, TIMEOUT, Target, Web, Xmpp},
+    client::{InspectionFailure, MAX_FILE_BYTES, TIMEOUT, Target, Web, Xmpp},
     fault::Fault,
     observation::{Access, Observation},
     site_config::SiteConfig,
@@ -142,8 +142,8 @@ impl Inspector {
         self.seen.connection_fault = match result {
             Ok(()) if may_still_be_slow => self.seen.connection_fault.take(),
             Ok(()) => None,
-            Err(Failure::Fault(fault)) => Some(fault),
-            Err(Failure::Inconclusive) => return,
+            Err(InspectionFailure::Fault(fault)) => Some(fault),
+            Err(InspectionFailure::Inconclusive) => return,
         };
 
         self.seen.inspected = Some(started);
@@ -159,8 +159,8 @@ impl Inspector {
     }
 
     /// Records the time if `result` is a timeout. Returns whether it is one that closely follows another.
-    fn record_timeout<T>(&mut self, result: &Result<T, Failure>) -> bool {
-        if !matches!(result, Err(Failure::Fault(Fault::Timeout(_)))) {
+    fn record_timeout<T>(&mut self, result: &Result<T, InspectionFailure>) -> bool {
+        if !matches!(result, Err(InspectionFailure::Fault(Fault::Timeout(_)))) {
             return false;
         }
 
@@ -200,7 +200,7 @@ impl Inspector {
         self.seen.is_access_stale = true;
     }
 
-    async fn inspect(&mut self, target: Target<'_>) -> Result<(), Failure> {
+    async fn inspect(&mut self, target: Target<'_>) -> Result<(), InspectionFailure> {
         self.read_site(target).await?;
 
         self.until_session_ends().now_or_never();
@@ -224,7 +224,7 @@ impl Inspector {
         if is_unknown { Err(Fault::UnknownDomain(muc.into()).into()) } else { Ok(()) }
     }
 
-    async fn read_site(&mut self, target: Target<'_>) -> Result<(), Failure> {
+    async fn read_site(&mut self, target: Target<'_>) -> Result<(), InspectionFailure> {
         let web = &mut self.web;
         let (config_status, config) = web.fetch(target, Method::GET, "/config.js").await?;
         let (page_status, page) = web.fetch(target, Method::GET, "/index.html").await?;
@@ -243,7 +243,7 @@ impl Inspector {
                 .header("x-forwarded-for", CLIENT)
                 .header("x-real-ip", CLIENT);
             let (status, address) = match web.send(target, &request, MAX_FILE_BYTES).await {
-                Err(timeout @ Failure::Fault(Fault::Timeout(_))) => return Err(timeout),
+                Err(timeout @ InspectionFailure::Fault(Fault::Timeout(_))) => return Err(timeout),
                 result => result.unwrap_or_default(),
             };
 
@@ -297,7 +297,7 @@ impl Inspector {
 
     /// Determines the shard's login method and guest access by trying to log in. The offered SASL mechanisms are not
     /// enough, because open sites and sites that require a token both offer `ANONYMOUS`.
-    async fn test_login(&mut self, target: Target<'_>) -> Result<Access, Failure> {
+    async fn test_login(&mut self, target: Target<'_>) -> Result<Access, InspectionFailure> {
         let site = Arc::clone(&self.seen.site);
         let path = &site.websocket_path(target.jitsi);
         let domain = site.xmpp_domain(target.jitsi);
@@ -310,14 +310,14 @@ impl Inspector {
         let is_required = site.get("hosts.anonymousdomain").is_some();
         let has_guests = match Xmpp::open(target, path, &guest_domain).await {
             Ok(mut guest) => guest.log_in().await?,
-            Err(Failure::Fault(Fault::UnknownDomain(_) | Fault::NoMechanism(_))) if !is_required => false,
+            Err(InspectionFailure::Fault(Fault::UnknownDomain(_) | Fault::NoMechanism(_))) if !is_required => false,
             // The guest domain has a fault, but the main domain admits everybody. Record that before returning the
             // fault, so that the missing login is still reported.
             Err(failure) if is_open => {
                 self.seen.access = Some(Self::test_token(target, path, domain).await?);
                 return Err(failure);
             }
-            Err(failure @ Failure::Fault(Fault::UnknownDomain(_))) => {
+            Err(failure @ InspectionFailure::Fault(Fault::UnknownDomain(_))) => {
                 self.seen.access = Some(Access { login, guests: false });
                 return Err(failure);
             }
@@ -338,7 +338,7 @@ impl Inspector {
 
     /// Distinguishes an open site from one on which tokens are optional, by logging in with an invalid token. Only an
     /// open site accepts that login.
-    async fn test_token(target: Target<'_>, path: &str, domain: &str) -> Result<Access, Failure> {
+    async fn test_token(target: Target<'_>, path: &str, domain: &str) -> Result<Access, InspectionFailure> {
         let ignores_token = Xmpp::open(target, &format!("{path}?token=roompin-probe"), domain).await?.log_in().await?;
         Ok(Access { login: if ignores_token { Login::Open } else { Login::Jwt }, guests: true })
     }

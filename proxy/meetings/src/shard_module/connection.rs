@@ -69,9 +69,9 @@ impl fmt::Display for Status {
 }
 
 /// A failed request, with details for the log.
-pub(super) struct Failure(pub(super) Status, pub(super) String);
+pub(super) struct FeedFailure(pub(super) Status, pub(super) String);
 
-impl<E: fmt::Display> From<E> for Failure {
+impl<E: fmt::Display> From<E> for FeedFailure {
     fn from(error: E) -> Self {
         Self(Status::Unreachable, error.to_string())
     }
@@ -113,7 +113,11 @@ pub(super) struct Connection {
 
 impl Connection {
     /// Connects to the first of the shard's addresses that accepts.
-    pub(super) async fn open(connector: &Connector, shard: &Shard, settings: Arc<Settings>) -> Result<Self, Failure> {
+    pub(super) async fn open(
+        connector: &Connector,
+        shard: &Shard,
+        settings: Arc<Settings>,
+    ) -> Result<Self, FeedFailure> {
         let stream =
             timeout(RESPONSE_TIMEOUT, connector.connect_any(&shard.addresses, settings.connect_timeout)).await??;
 
@@ -128,19 +132,19 @@ impl Connection {
 
     /// Checks with a `GET` request that the module is installed. Without the module, Prosody would log each poll as an
     /// invalid BOSH request.
-    pub(super) async fn detect_module(&mut self) -> Result<(), Failure> {
+    pub(super) async fn detect_module(&mut self) -> Result<(), FeedFailure> {
         timeout(RESPONSE_TIMEOUT, self.request(Method::GET, Vec::new())).await?.map(drop)
     }
 
-    pub(super) async fn poll(&mut self, poll: &Poll, key: &[u8]) -> Result<Page, Failure> {
+    pub(super) async fn poll(&mut self, poll: &Poll, key: &[u8]) -> Result<Page, FeedFailure> {
         let (body, response_key) = poll.seal(key).ok_or("failed to encrypt the request")?;
         let mut response = timeout(RESPONSE_TIMEOUT, self.request(Method::POST, body)).await??;
 
-        response_key.open(&mut response).ok_or_else(|| Failure(Status::Incompatible, "invalid response".into()))
+        response_key.open(&mut response).ok_or_else(|| FeedFailure(Status::Incompatible, "invalid response".into()))
     }
 
     /// Sends a request, and repeats it if the web server rejects it with the status of a rate limit.
-    async fn send(&mut self, request: &Request) -> Result<(ResponseHead, Vec<u8>), Failure> {
+    async fn send(&mut self, request: &Request) -> Result<(ResponseHead, Vec<u8>), FeedFailure> {
         let mut retries = 0;
 
         loop {
@@ -160,7 +164,7 @@ impl Connection {
         }
     }
 
-    async fn request(&mut self, method: Method, body: Vec<u8>) -> Result<Vec<u8>, Failure> {
+    async fn request(&mut self, method: Method, body: Vec<u8>) -> Result<Vec<u8>, FeedFailure> {
         let mut request = Request::new(method, &self.settings.path, self.settings.site.as_ref(), &self.host)
             .header("User-Agent", "roompin-feed")
             .header(FEED_HEADER, VERSION);
@@ -178,6 +182,6 @@ impl Connection {
             (None, 300..=399 | 401 | 403 | 404) => Status::NotForwarded,
             (None, _) => Status::Missing,
         };
-        Err(Failure(status, format!("{} with Host {} returned {}", self.settings.path, self.host, head.status)))
+        Err(FeedFailure(status, format!("{} with Host {} returned {}", self.settings.path, self.host, head.status)))
     }
 }

@@ -15,7 +15,7 @@ use tokio::{
 
 use super::{
     Modules,
-    connection::{Connection, Failure, Status},
+    connection::{Connection, FeedFailure, Status},
     protocol::{Page, Poll},
 };
 
@@ -137,7 +137,7 @@ impl Feed {
     async fn read_with_retries(&self, follower: &str) {
         while self.modules.is_enabled() && self.modules.routing.router.shards().by_name(self.shard.as_str()).is_some() {
             let poll = Poll { follower: follower.into(), ..Poll::default() };
-            let Err(Failure(status, detail)) = self.read(poll).await;
+            let Err(FeedFailure(status, detail)) = self.read(poll).await;
 
             self.modules.set_status(&self.shard, status, &detail);
             sleep(if status == Status::Unreachable { RECONNECT_DELAY } else { RETRY_DELAY }).await;
@@ -145,7 +145,7 @@ impl Feed {
     }
 
     /// Reads the feed from its start.
-    async fn read(&self, mut poll: Poll) -> Result<std::convert::Infallible, Failure> {
+    async fn read(&self, mut poll: Poll) -> Result<std::convert::Infallible, FeedFailure> {
         let mut session = Session::default();
         self.connect(&mut session).await?.detect_module().await?;
 
@@ -157,7 +157,7 @@ impl Feed {
 
             let page = match self.poll(&mut session, &poll).await {
                 // Retry once on a new connection, because a web server closes its connections when it reloads.
-                Err(Failure(Status::Unreachable, _)) => {
+                Err(FeedFailure(Status::Unreachable, _)) => {
                     session.connection = None;
                     self.poll(&mut session, &poll).await?
                 }
@@ -179,21 +179,21 @@ impl Feed {
     }
 
     /// Sends a poll with each key in turn, until the module accepts one.
-    async fn poll(&self, session: &mut Session, poll: &Poll) -> Result<Page, Failure> {
+    async fn poll(&self, session: &mut Session, poll: &Poll) -> Result<Page, FeedFailure> {
         let keys = self.keys.load_full();
 
         for (index, key) in keys.iter().enumerate().cycle().skip(session.key).take(keys.len()) {
             session.key = index;
             match self.connect(session).await?.poll(poll, key).await {
-                Err(Failure(Status::WrongKey, _)) => {}
+                Err(FeedFailure(Status::WrongKey, _)) => {}
                 result => return result,
             }
         }
-        Err(Failure(Status::WrongKey, "compare shard_module.key_file with the shard's key file".into()))
+        Err(FeedFailure(Status::WrongKey, "compare shard_module.key_file with the shard's key file".into()))
     }
 
     /// Returns the session's connection, or a new one if it is closed or the settings have changed.
-    async fn connect<'a>(&self, session: &'a mut Session) -> Result<&'a mut Connection, Failure> {
+    async fn connect<'a>(&self, session: &'a mut Session) -> Result<&'a mut Connection, FeedFailure> {
         let settings = self.modules.settings.load_full().ok_or("shard_module was removed")?;
         let shards = self.modules.routing.router.shards();
         let shard = shards.by_name(self.shard.as_str()).ok_or("the shard was removed")?;

@@ -43,7 +43,7 @@ static MARKERS: LazyLock<Markers> = LazyLock::new(|| Markers {
 
 /// What a client should do when its room has moved.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Verdict<'a> {
+pub(super) enum MoveAction<'a> {
     /// Rejoin the room with this JID.
     Rejoin(&'a str),
     /// Leave the room with this JID. This is for recorders and mobile apps, which enter the new room by themselves after
@@ -116,24 +116,24 @@ impl Default for Evidence {
 impl Evidence {
     /// Decides what the client should do after its room has moved. `is_kept` returns whether the room's new shard will
     /// have the rules with a given ID.
-    pub(super) fn verdict(&self, is_kept: impl FnOnce(&str) -> bool) -> Verdict<'_> {
+    pub(super) fn verdict(&self, is_kept: impl FnOnce(&str) -> bool) -> MoveAction<'_> {
         let kept = self.kept_rules(is_kept);
 
         if self.recorder
             && let Some(room) = self.room()
         {
-            return Verdict::Leave(room, Reason::Recorder);
+            return MoveAction::Leave(room, Reason::Recorder);
         }
 
         if self.incomplete {
-            return Verdict::Reload(Reason::Unobserved);
+            return MoveAction::Reload(Reason::Unobserved);
         }
-        let Some(room) = self.room() else { return Verdict::Reload(Reason::NotInRoom) };
+        let Some(room) = self.room() else { return MoveAction::Reload(Reason::NotInRoom) };
 
         if let Some(reason) = self.loss(kept) {
-            return Verdict::Reload(reason);
+            return MoveAction::Reload(reason);
         }
-        Verdict::Rejoin(kept.map_or(room, |rules| &rules.room))
+        MoveAction::Rejoin(kept.map_or(room, |rules| &rules.room))
     }
 
     /// Returns whether the moved room may lack a protection that the client's room had when it was last observed.

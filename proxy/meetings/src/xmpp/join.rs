@@ -9,7 +9,7 @@ use std::{
 
 use memchr::memmem;
 use proxy_routing::{
-    joining::{Failure, Subject, TokenError},
+    joining::{JoinFailure, Subject, TokenError},
     metrics::{JoinOutcome, ShardMetrics},
 };
 
@@ -140,7 +140,7 @@ impl JoinWatch {
         if let Some(failure) = login_failure(subject, bytes) {
             self.counters.joining.fail(subject, failure, self.party);
 
-            if matches!(failure, Failure::Token(error) if error != TokenError::Expired) {
+            if matches!(failure, JoinFailure::Token(error) if error != TokenError::Expired) {
                 self.counters.joins.inc(JoinOutcome::TokenRefused);
             }
         }
@@ -164,7 +164,7 @@ impl JoinWatch {
         } else if is_from_jicofo && has_error {
             // Other errors are decisions, such as that a guest must wait for a host.
             if has(bytes, "<internal-server-error ") || has(bytes, "<service-unavailable ") {
-                self.fail(Failure::ServerError);
+                self.fail(JoinFailure::ServerError);
             }
             Phase::LoggedIn
         } else if is_from_jicofo {
@@ -178,7 +178,7 @@ impl JoinWatch {
     /// Jicofo does not respond at all if it cannot open the room. This needs no timer, because clients keep pinging.
     fn check_wait(&mut self) {
         if matches!(self.phase, Phase::AwaitsJicofo(since) if since.elapsed() >= JICOFO_TIMEOUT) {
-            self.fail(Failure::NoResponse);
+            self.fail(JoinFailure::NoResponse);
         }
     }
 
@@ -187,18 +187,18 @@ impl JoinWatch {
         let is_missing = has(bytes, "Room creation is restricted") || has(bytes, "<item-not-found ");
 
         if is_missing && self.phase == Phase::AwaitsRoom {
-            self.fail(Failure::RoomNotCreated);
+            self.fail(JoinFailure::RoomNotCreated);
         } else if !is_missing && has(bytes, "<not-allowed ") {
-            self.fail(Failure::NotAllowed);
+            self.fail(JoinFailure::NotAllowed);
         } else if has(bytes, "<internal-server-error ") {
-            self.fail(Failure::ServerError);
+            self.fail(JoinFailure::ServerError);
         }
 
         // The lobby is a room too, and entering it proves nothing about the conference.
         if has(bytes, "<registration-required ") { Phase::Finished } else { Phase::LoggedIn }
     }
 
-    fn fail(&mut self, failure: Failure) {
+    fn fail(&mut self, failure: JoinFailure) {
         if !std::mem::replace(&mut self.has_failed, true) {
             self.counters.joining.fail(self.conference, failure, self.party);
         }
@@ -217,16 +217,16 @@ impl Drop for JoinWatch {
 }
 
 /// Classifies a SASL failure. A client without credentials is not counted, because a site with tokens must refuse it.
-fn login_failure(subject: Subject, bytes: &[u8]) -> Option<Failure> {
+fn login_failure(subject: Subject, bytes: &[u8]) -> Option<JoinFailure> {
     if has(bytes, "<temporary-auth-failure") {
-        return Some(Failure::ServerError);
+        return Some(JoinFailure::ServerError);
     }
 
     match subject {
-        Subject::PasswordLogin => Some(Failure::Password),
+        Subject::PasswordLogin => Some(JoinFailure::Password),
         Subject::TokenLogin => {
             let known = TOKEN_ERRORS.into_iter().find(|(text, _)| has(bytes, text));
-            Some(Failure::Token(known.map_or(TokenError::Other, |(_, error)| error)))
+            Some(JoinFailure::Token(known.map_or(TokenError::Other, |(_, error)| error)))
         }
         _ => None,
     }
@@ -247,7 +247,7 @@ mod tests {
 
     /// Returns the verdict after three guests have each sent a conference request, received `stanzas` and
     /// disconnected. A host joins after each guest.
-    fn verdict(stanzas: &[&str]) -> Option<Failure> {
+    fn verdict(stanzas: &[&str]) -> Option<JoinFailure> {
         let counters = Metrics::default().shard(ShardId(0));
 
         for _ in 0..3 {
@@ -277,11 +277,11 @@ mod tests {
         let missing = &room("not-allowed", "Room creation is restricted");
         let joined = &format!("<presence from='a@muc/focus'><x xmlns='{MUC_USER}'/></presence>");
 
-        assert_eq!(verdict(&[]), Some(Failure::NoResponse));
-        assert_eq!(verdict(&[&jicofo("internal-server-error")]), Some(Failure::ServerError));
-        assert_eq!(verdict(&[ready, &room("internal-server-error", "")]), Some(Failure::ServerError));
-        assert_eq!(verdict(&[ready, missing]), Some(Failure::RoomNotCreated));
-        assert_eq!(verdict(&[ready, &room("not-allowed", "")]), Some(Failure::NotAllowed));
+        assert_eq!(verdict(&[]), Some(JoinFailure::NoResponse));
+        assert_eq!(verdict(&[&jicofo("internal-server-error")]), Some(JoinFailure::ServerError));
+        assert_eq!(verdict(&[ready, &room("internal-server-error", "")]), Some(JoinFailure::ServerError));
+        assert_eq!(verdict(&[ready, missing]), Some(JoinFailure::RoomNotCreated));
+        assert_eq!(verdict(&[ready, &room("not-allowed", "")]), Some(JoinFailure::NotAllowed));
 
         assert_eq!(verdict(&[ready, missing, ready, joined]), None);
         assert_eq!(verdict(&[&jicofo("not-authorized")]), None);
@@ -309,7 +309,7 @@ mod tests {
             ("signature verification key is missing", TokenError::Key),
             ("\x1b[31m", TokenError::Other),
         ] {
-            assert_eq!(login_failure(Subject::TokenLogin, text.as_bytes()), Some(Failure::Token(error)), "{text}");
+            assert_eq!(login_failure(Subject::TokenLogin, text.as_bytes()), Some(JoinFailure::Token(error)), "{text}");
         }
     }
 }

@@ -5,7 +5,7 @@ use roxmltree::{Document, Node, ParsingOptions};
 use serde::{Deserialize, Serialize};
 
 use super::{
-    evidence::{Evidence, Rules, Verdict},
+    evidence::{Evidence, MoveAction, Rules},
     messages::{Message, MessageReader},
 };
 
@@ -75,10 +75,10 @@ impl Observer {
     }
 
     /// See [`Evidence::verdict`].
-    pub(super) fn verdict(&self, is_kept: impl FnOnce(&str) -> bool) -> Verdict<'_> {
+    pub(super) fn verdict(&self, is_kept: impl FnOnce(&str) -> bool) -> MoveAction<'_> {
         match self.evidence.verdict(is_kept) {
-            Verdict::Rejoin(_) if self.awaits_ack || self.is_buffering() || self.previous.is_some() => {
-                Verdict::Reload(Reason::InTransit)
+            MoveAction::Rejoin(_) if self.awaits_ack || self.is_buffering() || self.previous.is_some() => {
+                MoveAction::Reload(Reason::InTransit)
             }
             verdict => verdict,
         }

@@ -10,7 +10,7 @@ use serde::Deserialize;
 
 use super::{
     XmppSession,
-    evidence::{Evidence, Verdict},
+    evidence::{Evidence, MoveAction},
     observer::Observer,
     resumption,
 };
@@ -65,8 +65,8 @@ impl XmppSession {
 
         let is_kept = |rules: &str| self.meetings.modules.would_keep_rules(room, Some(rules), &scenario.to);
         match self.verdict_from(observer.as_ref(), is_kept) {
-            Verdict::Reload(reason) | Verdict::Leave(_, reason) => Some(reason),
-            Verdict::Rejoin(_) => {
+            MoveAction::Reload(reason) | MoveAction::Leave(_, reason) => Some(reason),
+            MoveAction::Rejoin(_) => {
                 let has_expired = self.token_expiry.is_some_and(|expiry| expiry <= Clock::unix_seconds());
                 has_expired.then_some(Reason::ExpiredToken)
             }

@@ -8,7 +8,7 @@ use proxy_routing::prediction::Reason;
 use router_core::room::RoomName;
 
 use super::{
-    evidence::{Evidence, Verdict},
+    evidence::{Evidence, MoveAction},
     observer::Observer,
 };
 use crate::meeting_check::RejoinPolicy;
@@ -39,23 +39,23 @@ impl Participant {
         observer: &'a Observer,
         policy: &RejoinPolicy,
         is_kept: impl Fn(&str) -> bool,
-    ) -> Verdict<'a> {
+    ) -> MoveAction<'a> {
         let mut verdict = observer.verdict(&is_kept);
 
-        if let Verdict::Rejoin(room) = verdict
+        if let MoveAction::Rejoin(room) = verdict
             && let Some(reason) = self.rejoin_obstacle(room, &observer.evidence, policy)
         {
-            verdict = Verdict::Reload(reason);
+            verdict = MoveAction::Reload(reason);
         }
 
-        if verdict == Verdict::Reload(Reason::Rules) && self.is_outside_main_room(&observer.evidence, policy) {
-            verdict = Verdict::Reload(Reason::OtherRoom);
+        if verdict == MoveAction::Reload(Reason::Rules) && self.is_outside_main_room(&observer.evidence, policy) {
+            verdict = MoveAction::Reload(Reason::OtherRoom);
         }
 
-        if let Verdict::Reload(_) = verdict
+        if let MoveAction::Reload(_) = verdict
             && let Some(room) = self.room_to_leave(&observer.evidence, policy, is_kept)
         {
-            verdict = Verdict::Leave(room, Reason::UnsafeReload);
+            verdict = MoveAction::Leave(room, Reason::UnsafeReload);
         }
         verdict
     }
@@ -118,12 +118,14 @@ impl Participant {
 }
 
 /// Returns the frame that carries out a verdict. It is empty for a reload.
-pub(super) fn frame(verdict: Verdict<'_>) -> Vec<u8> {
+pub(super) fn frame(verdict: MoveAction<'_>) -> Vec<u8> {
     // The attribute `jid` names a room to go to (XEP-0045 §10.9), so a client that must leave does not get it.
     let (room, destroy) = match verdict {
-        Verdict::Reload(_) => return Vec::new(),
-        Verdict::Leave(room, _) => (room, "<destroy><reason>The meeting was interrupted</reason></destroy>".into()),
-        Verdict::Rejoin(room) => (room, format!("<destroy jid=\"{0}\"><reason>{0}</reason></destroy>", escape(room))),
+        MoveAction::Reload(_) => return Vec::new(),
+        MoveAction::Leave(room, _) => (room, "<destroy><reason>The meeting was interrupted</reason></destroy>".into()),
+        MoveAction::Rejoin(room) => {
+            (room, format!("<destroy jid=\"{0}\"><reason>{0}</reason></destroy>", escape(room)))
+        }
     };
 
     text_frame(&format!(
@@ -163,7 +165,7 @@ mod tests {
         let policy = RejoinPolicy::listing(["muc.meet.test".into()].into_iter(), mobile_apps);
         let observer = play(Observer::default(), &[script(), own_presence(jid, ""), open(jid)]);
 
-        participant(path, user_agent).verdict(&observer, &policy, |_| true) == Verdict::Rejoin(jid)
+        participant(path, user_agent).verdict(&observer, &policy, |_| true) == MoveAction::Rejoin(jid)
     }
 
     #[test]
@@ -191,7 +193,8 @@ mod tests {
                 let leaves = ["okhttp/4.12", "Mozilla/5.0"].map(|user_agent| {
                     let client = participant("", user_agent);
                     assert!(client.needs_observer(&policy));
-                    client.verdict(&observer, &policy, |id| id == "kept") == Verdict::Leave(room, Reason::UnsafeReload)
+                    client.verdict(&observer, &policy, |id| id == "kept")
+                        == MoveAction::Leave(room, Reason::UnsafeReload)
                 });
                 assert_eq!(leaves, [must_leave, false], "{room}: {steps:?}");
             }
@@ -204,22 +207,22 @@ mod tests {
         policy.muc_domains.insert("muc.test".into());
         let observer = play(Observer::default(), &[script(), own_presence(ROOM, ""), open(ROOM)]);
 
-        assert!(matches!(participant("", "Mozilla/5.0").verdict(&observer, &policy, |_| true), Verdict::Reload(_)));
+        assert!(matches!(participant("", "Mozilla/5.0").verdict(&observer, &policy, |_| true), MoveAction::Reload(_)));
     }
 
     #[test]
     fn browser_is_asked_only_if_it_runs_the_page_script() {
         let policy = RejoinPolicy::listing(["muc.test".into()].into_iter(), true);
-        let reload = Verdict::Reload(Reason::Script);
+        let reload = MoveAction::Reload(Reason::Script);
 
         for (user_agent, presences, expected) in [
             ("Mozilla/5.0", vec![], reload),
             ("Mozilla/5.0", vec![sent_presence(SOURCES)], reload),
             ("Mozilla/5.0", vec![sent_presence("<page xmlns='urn:roompin:1' missing='tracks'/>")], reload),
             ("Mozilla/5.0", vec![script(), sent_presence(SOURCES)], reload),
-            ("Mozilla/5.0", vec![script()], Verdict::Rejoin(ROOM)),
-            ("Mozilla/5.0", vec![script(), sent_presence("<nick>In the lobby</nick>")], Verdict::Rejoin(ROOM)),
-            ("okhttp/4.12", vec![sent_presence(SOURCES)], Verdict::Rejoin(ROOM)),
+            ("Mozilla/5.0", vec![script()], MoveAction::Rejoin(ROOM)),
+            ("Mozilla/5.0", vec![script(), sent_presence("<nick>In the lobby</nick>")], MoveAction::Rejoin(ROOM)),
+            ("okhttp/4.12", vec![sent_presence(SOURCES)], MoveAction::Rejoin(ROOM)),
         ] {
             let observer = play(play(Observer::default(), &presences), &[own_presence(ROOM, ""), open(ROOM)]);
             assert_eq!(participant("", user_agent).verdict(&observer, &policy, |_| true), expected, "{presences:?}");
@@ -228,7 +231,7 @@ mod tests {
 
     #[test]
     fn request_to_leave_names_no_room_to_go_to() {
-        let presence = Element::parse(text_of(&frame(Verdict::Leave(ROOM, Reason::Recorder))).unwrap()).unwrap();
+        let presence = Element::parse(text_of(&frame(MoveAction::Leave(ROOM, Reason::Recorder))).unwrap()).unwrap();
         let destroy = presence.child("x").unwrap().child("destroy").unwrap();
 
         assert_eq!(destroy.attribute("jid"), None);
@@ -266,7 +269,7 @@ mod tests {
     proptest! {
         #[test]
         fn stanza_is_well_formed_for_any_name(jid in "[a-z@è<>&'\"%\\]]{1,30}") {
-            let presence = Element::parse(text_of(&frame(Verdict::Rejoin(&jid))).unwrap()).unwrap();
+            let presence = Element::parse(text_of(&frame(MoveAction::Rejoin(&jid))).unwrap()).unwrap();
             let destroy = presence.child("x").unwrap().child("destroy").unwrap();
             prop_assert_eq!((destroy.attribute("jid"), &destroy.child("reason").unwrap().text), (Some(&*jid), &jid));
         }

@@ -26,7 +26,7 @@ use tokio::{
 
 use super::{
     XmppSession,
-    evidence::{Rules, Verdict},
+    evidence::{MoveAction, Rules},
     log_reload,
     observer::Observer,
 };
@@ -193,7 +193,7 @@ impl XmppSession {
         time_limit: Duration,
         room: RoomKey,
     ) -> io::Result<()> {
-        if let Verdict::Reload(reason) = self.verdict(room) {
+        if let MoveAction::Reload(reason) = self.verdict(room) {
             log_reload(room, reason);
             return Ok(());
         }

@@ -62,7 +62,7 @@ impl Subject {
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize, Serialize)]
-pub enum Failure {
+pub enum JoinFailure {
     /// The client has rejected the proxy's certificate.
     Certificate,
     /// A browser has loaded the page without TLS, and so allows no microphone.
@@ -100,7 +100,7 @@ pub enum TokenError {
     Other,
 }
 
-impl Failure {
+impl JoinFailure {
     /// Returns whether an ordinary client cannot cause this failure on a working site.
     pub(super) fn points_to_site(self) -> bool {
         match self {

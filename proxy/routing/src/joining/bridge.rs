@@ -9,7 +9,7 @@ use router_core::time::Timestamp;
 use serde::{Deserialize, Serialize};
 
 use super::{
-    attempt::Failure,
+    attempt::JoinFailure,
     tally::{Counts, Tally},
 };
 
@@ -93,8 +93,8 @@ impl BridgeWatch {
         if failures > 0 {
             // The counters name no participants, so one session stands for a second one if there are several.
             let other = u64::from(self.silence.as_ref().is_some_and(Silence::has_several_participants));
-            self.tally.fail(failures - 1, Failure::NoMedia, 0, now);
-            self.tally.fail(1, Failure::NoMedia, other, now);
+            self.tally.fail(failures - 1, JoinFailure::NoMedia, 0, now);
+            self.tally.fail(1, JoinFailure::NoMedia, other, now);
         }
         Counts { attempts: failures, failures }
     }

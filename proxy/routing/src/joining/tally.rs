@@ -5,7 +5,7 @@ use std::{ops::Add, time::Duration};
 use router_core::time::Timestamp;
 use serde::{Deserialize, Serialize};
 
-use super::attempt::{Failure, Subject};
+use super::attempt::{JoinFailure, Subject};
 
 /// Consecutive failures that are conclusive if they point to the site. A test call with three participants is enough.
 const MIN_SITE_FAILURES: u64 = 3;
@@ -52,7 +52,7 @@ pub(super) struct Tally {
 #[derive(Clone, Debug, Deserialize, Serialize)]
 struct Series {
     /// The latest failure that points to the site, or else the latest failure.
-    failure: Failure,
+    failure: JoinFailure,
     last: Timestamp,
     count: u64,
     site_count: u64,
@@ -72,8 +72,8 @@ struct Intermittent {
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Verdict {
-    pub failure: Failure,
+pub struct FailureSummary {
+    pub failure: JoinFailure,
     /// The number of failures.
     pub count: u64,
     /// The number of successes since the first of them.
@@ -83,11 +83,11 @@ pub struct Verdict {
 }
 
 impl Series {
-    fn new(failure: Failure, now: Timestamp) -> Self {
+    fn new(failure: JoinFailure, now: Timestamp) -> Self {
         Self { failure, last: now, count: 0, site_count: 0, parties: 0 }
     }
 
-    fn add(&mut self, count: u64, failure: Failure, party: u64, now: Timestamp) {
+    fn add(&mut self, count: u64, failure: JoinFailure, party: u64, now: Timestamp) {
         self.last = now;
         self.count += count;
         self.parties |= 1 << (party % u64::from(u64::BITS));
@@ -118,7 +118,7 @@ impl Tally {
         self.intermittent.take_if(|fault| fault.latest_successes >= MIN_SUCCESSES);
     }
 
-    pub(super) fn fail(&mut self, count: u64, failure: Failure, party: u64, now: Timestamp) {
+    pub(super) fn fail(&mut self, count: u64, failure: JoinFailure, party: u64, now: Timestamp) {
         self.count(Counts { attempts: count, failures: count }, now);
 
         self.series.take_if(|series| series.has_expired(now));
@@ -126,7 +126,7 @@ impl Tally {
     }
 
     /// Remembers a failure beyond the next success. Call this in addition to [`Self::fail`].
-    pub(super) fn remember(&mut self, failure: Failure, party: u64, now: Timestamp) {
+    pub(super) fn remember(&mut self, failure: JoinFailure, party: u64, now: Timestamp) {
         self.intermittent.take_if(|fault| fault.failures.has_expired(now));
 
         let first = Intermittent { failures: Series::new(failure, now), successes: 0, latest_successes: 0, runs: 1 };
@@ -135,12 +135,12 @@ impl Tally {
         fault.runs += u64::from(std::mem::take(&mut fault.latest_successes) > 0);
     }
 
-    pub(super) fn excuse(&mut self, is_explained: impl Fn(Failure) -> bool) {
+    pub(super) fn excuse(&mut self, is_explained: impl Fn(JoinFailure) -> bool) {
         self.series.take_if(|series| is_explained(series.failure));
         self.intermittent.take_if(|fault| is_explained(fault.failures.failure));
     }
 
-    pub(super) fn verdict(&self, now: Timestamp) -> Option<Verdict> {
+    pub(super) fn verdict(&self, now: Timestamp) -> Option<FailureSummary> {
         self.intermittent_verdict(now).or_else(|| self.series_verdict(now))
     }
 
@@ -158,17 +158,22 @@ impl Tally {
         self.last_success.is_some_and(|time| at.since(time) < SUCCESS_TTL)
     }
 
-    fn intermittent_verdict(&self, now: Timestamp) -> Option<Verdict> {
+    fn intermittent_verdict(&self, now: Timestamp) -> Option<FailureSummary> {
         let Intermittent { failures, successes, runs, .. } = self.intermittent.as_ref()?;
         if failures.has_expired(now) || *runs < MIN_SITE_FAILURES || failures.parties.count_ones() < MIN_PARTIES {
             return None;
         }
 
-        Some(Verdict { failure: failures.failure, count: failures.count, successes: *successes, is_conclusive: true })
+        Some(FailureSummary {
+            failure: failures.failure,
+            count: failures.count,
+            successes: *successes,
+            is_conclusive: true,
+        })
     }
 
     /// Returns the latest series of failures, unless a recent success outweighs it.
-    fn series_verdict(&self, now: Timestamp) -> Option<Verdict> {
+    fn series_verdict(&self, now: Timestamp) -> Option<FailureSummary> {
         let series = self.series.as_ref().filter(|series| !series.has_expired(now))?;
 
         let is_widespread = series.count >= MIN_CLIENT_FAILURES && series.parties.count_ones() >= MIN_PARTIES;
@@ -178,7 +183,7 @@ impl Tally {
             return None;
         }
 
-        Some(Verdict { failure: series.failure, count: series.count, successes: 0, is_conclusive })
+        Some(FailureSummary { failure: series.failure, count: series.count, successes: 0, is_conclusive })
     }
 
     pub(super) fn recent(&self, now: Timestamp) -> Counts {

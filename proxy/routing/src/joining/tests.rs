@@ -2,7 +2,7 @@ use rand::{RngExt as _, SeedableRng as _, rngs::StdRng};
 
 use super::*;
 
-const WRONG_TOKEN: Failure = Failure::Token(TokenError::Signature);
+const WRONG_TOKEN: JoinFailure = JoinFailure::Token(TokenError::Signature);
 
 fn at(seconds: u64) -> Timestamp {
     Timestamp(seconds * 1000)
@@ -13,7 +13,7 @@ fn is_conclusive(account: &Account, now: Timestamp) -> bool {
 }
 
 /// Returns the number of failures that are conclusive. They occur in `rooms` rooms, ten seconds apart.
-fn failures_until_verdict(failure: Failure, has_worked: bool, rooms: u64) -> Option<u64> {
+fn failures_until_verdict(failure: JoinFailure, has_worked: bool, rooms: u64) -> Option<u64> {
     let mut account = Account::default();
     if has_worked {
         account.succeed(Subject::TokenLogin, at(0));
@@ -29,12 +29,12 @@ fn failures_until_verdict(failure: Failure, has_worked: bool, rooms: u64) -> Opt
 #[test]
 fn failures_that_clients_can_cause_need_more_evidence() {
     for (failure, has_worked, rooms, expected) in [
-        (Failure::ServerError, true, 1, Some(3)),
+        (JoinFailure::ServerError, true, 1, Some(3)),
         (WRONG_TOKEN, false, 1, None),
         (WRONG_TOKEN, true, 2, None),
         (WRONG_TOKEN, true, 3, Some(10)),
-        (Failure::Password, false, 2, None),
-        (Failure::Password, false, 3, Some(10)),
+        (JoinFailure::Password, false, 2, None),
+        (JoinFailure::Password, false, 3, Some(10)),
     ] {
         assert_eq!(failures_until_verdict(failure, has_worked, rooms), expected, "{failure:?}, {has_worked}, {rooms}");
     }
@@ -43,13 +43,13 @@ fn failures_that_clients_can_cause_need_more_evidence() {
 #[test]
 fn failure_that_only_the_site_can_cause_is_reported_despite_successes() {
     for (subject, failure, rooms, attempts, expected) in [
-        (Subject::BridgeSocket, Failure::Status(404), 9, "x.x.x.", Some((3, 3))),
-        (Subject::Conference, Failure::NoResponse, 9, "x.........x.........xx", Some((4, 18))),
-        (Subject::BridgeSocket, Failure::Status(404), 9, "x.x.x....................", None),
-        (Subject::BridgeSocket, Failure::Status(404), 9, "xxxxxxxx.", None),
-        (Subject::BridgeSocket, Failure::Status(404), 1, "x.x.x.x.", None),
-        (Subject::BridgeSocket, Failure::Status(403), 9, "x.x.x.x.", None),
-        (Subject::Page, Failure::Status(404), 9, "x.x.x.x.", None),
+        (Subject::BridgeSocket, JoinFailure::Status(404), 9, "x.x.x.", Some((3, 3))),
+        (Subject::Conference, JoinFailure::NoResponse, 9, "x.........x.........xx", Some((4, 18))),
+        (Subject::BridgeSocket, JoinFailure::Status(404), 9, "x.x.x....................", None),
+        (Subject::BridgeSocket, JoinFailure::Status(404), 9, "xxxxxxxx.", None),
+        (Subject::BridgeSocket, JoinFailure::Status(404), 1, "x.x.x.x.", None),
+        (Subject::BridgeSocket, JoinFailure::Status(403), 9, "x.x.x.x.", None),
+        (Subject::Page, JoinFailure::Status(404), 9, "x.x.x.x.", None),
     ] {
         let mut account = Account::default();
         for (n, attempt) in (0..).zip(attempts.chars()) {
@@ -74,7 +74,7 @@ fn single_failure_is_noted_unless_the_step_has_just_worked() {
     assert_eq!(account.failing(at(59)), []);
     assert_eq!(
         account.failing(at(60))[0].verdict,
-        Verdict { failure: WRONG_TOKEN, count: 1, successes: 0, is_conclusive: false }
+        FailureSummary { failure: WRONG_TOKEN, count: 1, successes: 0, is_conclusive: false }
     );
 }
 
@@ -82,7 +82,7 @@ fn single_failure_is_noted_unless_the_step_has_just_worked() {
 fn verdict_ends_with_a_success_with_a_known_outage_or_with_time() {
     let mut failing = Account::default();
     for _ in 0..3 {
-        failing.fail(Subject::XmppSocket, Failure::Status(502), 0, at(0));
+        failing.fail(Subject::XmppSocket, JoinFailure::Status(502), 0, at(0));
     }
     assert_eq!([599, 600].map(|seconds| failing.failing(at(seconds)).len()), [1, 0]);
     assert_eq!([599, 600].map(|seconds| failing.recent(Step::WebSocket, at(seconds)).failures), [3, 0]);
@@ -104,14 +104,14 @@ fn simulation_of_wrong_passwords_and_scanners_raises_no_alarm() {
 
         for now in (0..2000).map(|n| at(n * pause)) {
             if random.random_bool(0.2) {
-                account.fail(Subject::PasswordLogin, Failure::Password, random.random(), now);
+                account.fail(Subject::PasswordLogin, JoinFailure::Password, random.random(), now);
             } else {
                 account.succeed(Subject::PasswordLogin, now);
             }
 
             let guesses = if pause == 1 && now > at(60) { 20 } else { 0 };
             for _ in 0..guesses {
-                account.fail(Subject::PasswordLogin, Failure::Password, random.random(), now);
+                account.fail(Subject::PasswordLogin, JoinFailure::Password, random.random(), now);
             }
             assert!(!is_conclusive(&account, now), "seed {seed} at {now:?}");
         }
@@ -164,16 +164,16 @@ fn has_outage(account: &Account, seconds: u64) -> bool {
 #[test]
 fn outage_needs_a_fault_of_the_site_and_more_than_one_party() {
     for (subject, failure, parties, has_worked, expected) in [
-        (Subject::Conference, Failure::RoomNotCreated, 2, false, true),
-        (Subject::PasswordLogin, Failure::ServerError, 2, false, true),
-        (Subject::Application, Failure::Status(404), 2, false, true),
-        (Subject::Conference, Failure::RoomNotCreated, 1, false, false),
-        (Subject::Conference, Failure::RoomNotCreated, 2, true, false),
-        (Subject::PasswordLogin, Failure::Password, 20, false, false),
+        (Subject::Conference, JoinFailure::RoomNotCreated, 2, false, true),
+        (Subject::PasswordLogin, JoinFailure::ServerError, 2, false, true),
+        (Subject::Application, JoinFailure::Status(404), 2, false, true),
+        (Subject::Conference, JoinFailure::RoomNotCreated, 1, false, false),
+        (Subject::Conference, JoinFailure::RoomNotCreated, 2, true, false),
+        (Subject::PasswordLogin, JoinFailure::Password, 20, false, false),
         (Subject::TokenLogin, WRONG_TOKEN, 20, false, false),
-        (Subject::Page, Failure::Status(404), 20, false, false),
-        (Subject::XmppSocket, Failure::Status(503), 20, false, false),
-        (Subject::BridgeSocket, Failure::Status(502), 20, false, false),
+        (Subject::Page, JoinFailure::Status(404), 20, false, false),
+        (Subject::XmppSocket, JoinFailure::Status(503), 20, false, false),
+        (Subject::BridgeSocket, JoinFailure::Status(502), 20, false, false),
     ] {
         let mut account = Account::default();
         if has_worked {

@@ -6,7 +6,7 @@ use common::metrics::{IntCounter, Registry};
 use parking_lot::Mutex;
 use proxy_base::clock::Clock;
 
-use crate::joining::{Account, BridgeCounters, Counts, Failure, Step, Subject};
+use crate::joining::{Account, BridgeCounters, Counts, JoinFailure, Step, Subject};
 
 common::metrics! {
     #[derive(Debug)]
@@ -54,7 +54,7 @@ impl JoinRecorder {
     }
 
     /// See [`Account::fail`].
-    pub fn fail(&self, subject: Subject, failure: Failure, party: u64) {
+    pub fn fail(&self, subject: Subject, failure: JoinFailure, party: u64) {
         tracing::debug!(?subject, ?failure, "a client has failed at a step of joining");
 
         let now = Clock::wall();

@@ -51,7 +51,7 @@ pub enum Reason {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "snake_case")]
-pub enum Outcome {
+pub enum ClientImpact {
     Reload,
     LogIn,
     Leave,
@@ -59,18 +59,18 @@ pub enum Outcome {
 }
 
 impl Reason {
-    pub fn outcome(self) -> Outcome {
+    pub fn outcome(self) -> ClientImpact {
         match self {
-            Self::ExpiredToken | Self::Password => Outcome::LogIn,
-            Self::Recorder | Self::UnsafeReload => Outcome::Leave,
-            Self::HostLogin | Self::Setup | Self::OldProcess | Self::NoResult => Outcome::Unknown,
-            _ => Outcome::Reload,
+            Self::ExpiredToken | Self::Password => ClientImpact::LogIn,
+            Self::Recorder | Self::UnsafeReload => ClientImpact::Leave,
+            Self::HostLogin | Self::Setup | Self::OldProcess | Self::NoResult => ClientImpact::Unknown,
+            _ => ClientImpact::Reload,
         }
     }
 
     /// Returns whether a browser on a correct site does not reload for this reason.
     pub fn points_to_site(self) -> bool {
         let is_known_limit = matches!(self, Self::OtherRoom | Self::Encryption | Self::MobileApp | Self::Bosh);
-        self.outcome() == Outcome::Reload && !is_known_limit
+        self.outcome() == ClientImpact::Reload && !is_known_limit
     }
 }

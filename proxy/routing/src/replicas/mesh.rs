@@ -55,7 +55,7 @@ use tokio::{
 
 pub(crate) use self::{advertise::AdvertiseError, table::LinkInfo};
 pub use self::{
-    counters::{Counters, Direction, Outcome, Side},
+    counters::{Counters, Direction, LinkOutcome, Side},
     frame::{MAX_BULK_BYTES, MAX_URGENT_BYTES},
     lanes::{LaneBounds, Sent},
     noise::Keys,
@@ -244,9 +244,9 @@ impl MeshHandle {
         }
     }
 
-    /// Returns the address of a peer that permanently rejects this replica, with the reason (see [`Outcome::refusal`]).
+    /// Returns the address of a peer that permanently rejects this replica, with the reason (see [`LinkOutcome::refusal`]).
     #[must_use]
-    pub fn refusal(&self) -> Option<(SocketAddr, Outcome)> {
+    pub fn refusal(&self) -> Option<(SocketAddr, LinkOutcome)> {
         self.targets.failures().into_iter().find(|(_, outcome)| outcome.refusal().is_some())
     }
 
@@ -256,7 +256,7 @@ impl MeshHandle {
     }
 
     /// Returns the discovered peers that have no link, with the reason.
-    pub(crate) fn unlinked(&self) -> impl Iterator<Item = (SocketAddr, Outcome)> {
+    pub(crate) fn unlinked(&self) -> impl Iterator<Item = (SocketAddr, LinkOutcome)> {
         self.targets.failures().into_iter().filter(|(address, _)| !self.shared.table.is_linked(*address, None))
     }
 
@@ -347,7 +347,7 @@ impl Shared {
     }
 
     /// Logs why an authenticated replica is rejected as incompatible.
-    fn log_incompatible(&self, other: &Hello, reason: Outcome) {
+    fn log_incompatible(&self, other: &Hello, reason: LinkOutcome) {
         if !self.should_warn() {
             return;
         }
@@ -355,11 +355,11 @@ impl Shared {
         let replica = other.node.id;
         let address = other.node.address;
         match reason {
-            Outcome::RoomKey => tracing::warn!(
+            LinkOutcome::RoomKey => tracing::warn!(
                 %replica, %address,
                 "refused a replica whose rooms.key_file or rooms.tenant_in_key differs; both must be the same on all replicas"
             ),
-            Outcome::SameAddress => tracing::warn!(
+            LinkOutcome::SameAddress => tracing::warn!(
                 %replica, %address,
                 "refused a replica that advertises the same address as this one; set cluster.advertise on each to the \
                  address at which the others reach it"

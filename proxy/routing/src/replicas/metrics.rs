@@ -8,7 +8,7 @@ use router_core::cluster::{ClaimOutcome, ClusterEvent, Lane, ReplicaState};
 
 use crate::replicas::{
     Member,
-    mesh::{Counters as Mesh, Direction, Outcome, Side},
+    mesh::{Counters as Mesh, Direction, LinkOutcome, Side},
 };
 
 /// Histogram buckets from 1 ms, the state machine's resolution, to 1 s, which is well above `cluster.claim_timeout`.
@@ -119,7 +119,7 @@ impl ReplicaMetrics {
         }
 
         for (side, side_name) in [(Side::Accepted, "accepted"), (Side::Dialled, "dialled")] {
-            for outcome in Outcome::ALL {
+            for outcome in LinkOutcome::ALL {
                 let counter = self.mesh_handshakes.with_label_values(&[side_name, outcome.as_str()]);
                 raise(&counter, mesh.handshakes(side, outcome));
             }

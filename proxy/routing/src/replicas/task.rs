@@ -384,7 +384,7 @@ impl Task {
         self.parts.replica_metrics.update(&members, &self.mesh.counters());
 
         let unlinked = members.iter().filter(|member| !member.own && member.link.is_none());
-        let unlinked = unlinked.map(|member| (member.node.address, mesh::Outcome::Unreachable));
+        let unlinked = unlinked.map(|member| (member.node.address, mesh::LinkOutcome::Unreachable));
         let unreachable = unlinked.chain(self.mesh.unlinked()).collect();
         let lookup_problem = self.mesh.lookup_problem();
         let has_dropped_oversized = self.mesh.has_dropped_oversized.load(Ordering::Relaxed);

@@ -3,7 +3,7 @@
 use router_core::{
     registry::{ShardEvent, ShardInput},
     room::RoomKey,
-    router::{Outcome, PinError},
+    router::{PinEffect, PinError},
     shard::ShardName,
 };
 
@@ -23,7 +23,7 @@ impl Routing {
     ///
     /// # Errors
     /// See [`OverrideError`].
-    pub async fn pin(&self, room: RoomKey, shard: &ShardName) -> Result<Outcome, OverrideError> {
+    pub async fn pin(&self, room: RoomKey, shard: &ShardName) -> Result<PinEffect, OverrideError> {
         let outcome = {
             let _deciding = self.decider.decide().ok_or(OverrideError::HandOverInProgress)?;
             self.router.pin(room, shard, self.clock.now()).map_err(OverrideError::Pin)?

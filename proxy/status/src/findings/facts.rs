@@ -15,11 +15,11 @@ use proxy_meetings::{
     shard_module::{Attendance, Health, ShardReport, Status},
 };
 use proxy_routing::{
-    joining::{Failing, Failure, Subject},
+    joining::{Failing, JoinFailure, Subject},
     metrics::CheckFailure,
     prediction::Prediction,
     replicas::{
-        mesh::Outcome,
+        mesh::LinkOutcome,
         reports::{PeerReport, Setup},
     },
     shards::discovery::source_names,
@@ -254,9 +254,9 @@ impl ShardFacts<'_> {
     }
 
     /// Returns whether failed attempts to join need no finding of their own.
-    pub(crate) fn explains(&self, settings: &Settings, subject: Subject, failure: Failure) -> bool {
+    pub(crate) fn explains(&self, settings: &Settings, subject: Subject, failure: JoinFailure) -> bool {
         let fails_check = self.assessment.as_ref().is_some_and(|check| check.websocket == Some(false));
-        if fails_check && subject == Subject::XmppSocket && matches!(failure, Failure::Status(_)) {
+        if fails_check && subject == Subject::XmppSocket && matches!(failure, JoinFailure::Status(_)) {
             return true;
         }
         if failure.suggests_outage() {
@@ -286,7 +286,7 @@ pub(crate) struct ReplicaFacts {
     pub(crate) own: Setup,
     /// The other replicas with their reports.
     pub(crate) peers: Vec<(SocketAddr, Option<PeerReport>)>,
-    pub(crate) unreachable: BTreeMap<SocketAddr, Outcome>,
+    pub(crate) unreachable: BTreeMap<SocketAddr, LinkOutcome>,
     /// The DNS problem that may have left a running replica out of the peer list.
     pub(crate) lookup_problem: Option<String>,
     pub(crate) has_dropped_oversized: bool,

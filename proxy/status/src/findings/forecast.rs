@@ -1,7 +1,7 @@
 //! A prediction as the admin API, the status page and `ctl` show it.
 
 use proxy_api::consequences::{Forecast, ForecastGroup};
-use proxy_routing::prediction::{Outcome, Prediction, Reason};
+use proxy_routing::prediction::{ClientImpact, Prediction, Reason};
 
 use super::count;
 use crate::variant_name;
@@ -41,7 +41,7 @@ fn summary(prediction: &Prediction, event: &str) -> String {
         rooms => format!("{rooms} rooms would lose their rules, such as a password"),
     };
 
-    let unknown = prediction.count(|reason| reason.outcome() == Outcome::Unknown);
+    let unknown = prediction.count(|reason| reason.outcome() == ClientImpact::Unknown);
     if unknown == participants {
         return format!("{event}, {rooms}. It is not known who would continue.");
     }
@@ -53,10 +53,10 @@ fn summary(prediction: &Prediction, event: &str) -> String {
 
 fn describe_group(reason: Reason, participants: u64) -> String {
     let result = match reason.outcome() {
-        Outcome::Reload => "would reload",
-        Outcome::LogIn => "would have to log in again",
-        Outcome::Leave => "would leave",
-        Outcome::Unknown => "cannot be predicted",
+        ClientImpact::Reload => "would reload",
+        ClientImpact::LogIn => "would have to log in again",
+        ClientImpact::Leave => "would leave",
+        ClientImpact::Unknown => "cannot be predicted",
     };
     format!("{participants} {result}, because {reason}.")
 }

@@ -3,7 +3,7 @@
 use std::{net::SocketAddr, time::Duration};
 
 use common::net::is_private;
-use proxy_routing::joining::{BridgeCounters, Failing, Failure, Step, Subject, TokenError, Verdict};
+use proxy_routing::joining::{BridgeCounters, Failing, FailureSummary, JoinFailure, Step, Subject, TokenError};
 
 use super::{
     Finding,
@@ -74,7 +74,7 @@ pub(super) fn check_misrouted(facts: &ShardFacts<'_>) -> Option<Finding> {
 }
 
 pub(super) fn finding(&Failing { subject, verdict, .. }: &Failing) -> Finding {
-    let Verdict { failure, count, successes, is_conclusive } = verdict;
+    let FailureSummary { failure, count, successes, is_conclusive } = verdict;
     let (result, cure) = explain(subject, failure);
     let attempts = attempts(subject);
 
@@ -86,7 +86,7 @@ pub(super) fn finding(&Failing { subject, verdict, .. }: &Failing) -> Finding {
 
     let share = if successes > 0 { format!("{count} of ") } else { String::new() };
     let cause = format!("{share}the last {} {attempts} {result}", count + successes);
-    if failure == Failure::NoRoom {
+    if failure == JoinFailure::NoRoom {
         return Warning.finding("split", cause, cure).causing(Gap::Bypass);
     }
 
@@ -125,53 +125,53 @@ fn attempts(subject: Subject) -> &'static str {
 }
 
 /// Returns what has happened to the attempts, as the predicate of a sentence, and the likely cure.
-fn explain(subject: Subject, failure: Failure) -> (String, &'static str) {
+fn explain(subject: Subject, failure: JoinFailure) -> (String, &'static str) {
     let (result, cure) = match failure {
-        Failure::Status(status) => return (format!("got status {status}"), http_cure(subject, status)),
-        Failure::Token(error) => explain_token(error),
-        Failure::Certificate => (
+        JoinFailure::Status(status) => return (format!("got status {status}"), http_cure(subject, status)),
+        JoinFailure::Token(error) => explain_token(error),
+        JoinFailure::Certificate => (
             "failed, because the clients rejected the certificate",
             "Install a certificate for the site's name from an authority that clients trust, with its whole chain.",
         ),
-        Failure::PlainHttp => (
+        JoinFailure::PlainHttp => (
             "came from pages at http://, for which browsers allow no microphone or camera",
             "Serve the site with TLS, and redirect to it: set front.redirect_https, or do so in the proxy in front.",
         ),
-        Failure::NoUpgrade { .. } => (
+        JoinFailure::NoUpgrade { .. } => (
             "arrived without their Upgrade header, so a proxy in front does not forward WebSockets",
             "In nginx, set 'proxy_http_version 1.1', 'proxy_set_header Upgrade $http_upgrade' and 'proxy_set_header \
              Connection upgrade'. In Apache, add upgrade=websocket to ProxyPass. See docs/behind-a-proxy.md.",
         ),
-        Failure::NoRoom => (
+        JoinFailure::NoRoom => (
             "named no room, which splits meetings unless they come from a monitor",
             "A proxy in front must forward the query string. Your own clients must add ?room=NAME to the URL.",
         ),
-        Failure::Password => (
+        JoinFailure::Password => (
             "were refused",
             "Check the shard's accounts, or its connection to LDAP and saslauthd. Prosody's log has the reason. If you \
              can log in there, somebody has mistyped or is guessing passwords. To copy accounts between shards, see \
              docs/second-server.md#accounts-and-settings.",
         ),
-        Failure::ServerError if subject.step() == Step::Login => (
+        JoinFailure::ServerError if subject.step() == Step::Login => (
             "failed, because Prosody could not check them",
             "Check Prosody's log, and its connection to LDAP, saslauthd or its storage.",
         ),
-        Failure::NoResponse if subject.step() != Step::Conference => ("got no response", http_cure(subject, 504)),
-        Failure::NoResponse | Failure::ServerError | Failure::RoomNotCreated => (
+        JoinFailure::NoResponse if subject.step() != Step::Conference => ("got no response", http_cure(subject, 504)),
+        JoinFailure::NoResponse | JoinFailure::ServerError | JoinFailure::RoomNotCreated => (
             "failed, because Jicofo and Prosody did not open the room",
             "Check both logs. Jicofo's account must be in the admins of Prosody's MUC component, Prosody 13 needs \
              component_admins_as_room_owners = true, and Jicofo's conference-muc-jid must be hosts.muc of config.js.",
         ),
-        Failure::NotAllowed if subject == Subject::AnonymousConference => (
+        JoinFailure::NotAllowed if subject == Subject::AnonymousConference => (
             "were not allowed by Prosody",
             "Add the guest domain to token_verification_allowlist on the MUC component. Prosody's log has the reason.",
         ),
-        Failure::NotAllowed => (
+        JoinFailure::NotAllowed => (
             "were not allowed by Prosody",
             "A token's room and sub must match the room and its domain or tenant, or be *. Prosody's log \
              has the reason.",
         ),
-        Failure::NoMedia => ("did not connect", FIREWALL_CURE),
+        JoinFailure::NoMedia => ("did not connect", FIREWALL_CURE),
     };
     (result.into(), cure)
 }

@@ -3,7 +3,7 @@
 use std::{collections::BTreeMap, time::Duration};
 
 use proxy_routing::replicas::{
-    mesh::Outcome,
+    mesh::LinkOutcome,
     reports::{CLOCK_TOLERANCE, Setup, ShardIdentity},
 };
 
@@ -79,7 +79,7 @@ pub(super) fn check(facts: &Facts<'_>, found: &mut Vec<Finding>) {
     }
 }
 
-fn unreachable(why: Outcome, delay: Duration) -> Finding {
+fn unreachable(why: LinkOutcome, delay: Duration) -> Finding {
     if let Some(refusal) = why.refusal() {
         // The replica that has started later stays unready. If both serve, the shard module counts them.
         let cause = format!("the replica shares no pins with this one: {refusal}");

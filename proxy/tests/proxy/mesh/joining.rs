@@ -3,7 +3,7 @@
 use std::{net::Ipv4Addr, time::Duration};
 
 use proxy_config::Peer;
-use proxy_routing::replicas::mesh::{Keys, Limits, MeshConfig, MeshEvent, Outcome, Side};
+use proxy_routing::replicas::mesh::{Keys, Limits, LinkOutcome, MeshConfig, MeshEvent, Side};
 use tokio::{net::TcpListener, time::timeout};
 
 use super::replica::{Replica, TEST_TIMEOUT, config, eventually, key};
@@ -38,7 +38,7 @@ async fn refused_replica_learns_the_reason() {
     let wrong = other(2, MeshConfig { keys: Keys { current: key(9), previous: Some(key(8)) }, ..config() }).await;
     let names = other(3, MeshConfig { room_key: 7, ..config() }).await;
     let later = other(4, MeshConfig { versions: 3..=4, ..config() }).await;
-    let refused = [(&wrong, Outcome::WrongKey), (&names, Outcome::RoomKey), (&later, Outcome::Version)];
+    let refused = [(&wrong, LinkOutcome::WrongKey), (&names, LinkOutcome::RoomKey), (&later, LinkOutcome::Version)];
     for (replica, reason) in refused {
         eventually(reason.as_str(), || replica.handle.refusal() == Some((a.address, reason))).await;
         assert!(reason.refusal().is_some());
@@ -66,5 +66,5 @@ async fn immediate_close_is_not_a_refusal() {
         drop(timeout(TEST_TIMEOUT, sidecar.accept()).await.unwrap().unwrap());
         assert_eq!(a.handle.refusal(), None);
     }
-    assert_eq!(a.counters().handshakes(Side::Dialled, Outcome::WrongKey), 0);
+    assert_eq!(a.counters().handshakes(Side::Dialled, LinkOutcome::WrongKey), 0);
 }

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use proxy_config::Peer;
-use proxy_routing::replicas::mesh::{Mesh, MeshConfig, Outcome, Side};
+use proxy_routing::replicas::mesh::{LinkOutcome, Mesh, MeshConfig, Side};
 
 use super::replica::{Replica, config, eventually, ping};
 use crate::support::{Port, dns::DnsServer, relay::Relay};
@@ -51,7 +51,7 @@ async fn two_addresses_of_one_replica_share_one_link() {
     b.linked(&[1]).await;
     let dialled = b.counters();
     eventually("the second address is tried", || {
-        let tried: u64 = Outcome::ALL.iter().map(|outcome| dialled.handshakes(Side::Dialled, *outcome)).sum();
+        let tried: u64 = LinkOutcome::ALL.iter().map(|outcome| dialled.handshakes(Side::Dialled, *outcome)).sum();
         tried >= 2 || b.handle.links()[0].node.address == a.address
     })
     .await;
@@ -68,11 +68,12 @@ async fn replica_does_not_link_to_itself() {
     // self-connection and does not dial that address again.
     a.handle.set_peers(vec![a.peer(), Peer::Address(relay.address)], vec![]);
     let counters = a.counters();
-    eventually("the self-connection is detected", || counters.handshakes(Side::Dialled, Outcome::Itself) == 1).await;
+    eventually("the self-connection is detected", || counters.handshakes(Side::Dialled, LinkOutcome::Itself) == 1)
+        .await;
     a.handle.dial(relay.address);
     let mut b = Replica::start(2, MeshConfig { peers: vec![a.peer()], ..config() }).await;
     a.linked(&[2]).await;
     b.linked(&[1]).await;
     ping(&mut a, &mut b).await;
-    assert_eq!(counters.handshakes(Side::Dialled, Outcome::Itself), 1, "the address is not dialled again");
+    assert_eq!(counters.handshakes(Side::Dialled, LinkOutcome::Itself), 1, "the address is not dialled again");
 }

@@ -5,7 +5,7 @@ use std::{
     time::Duration,
 };
 
-use proxy_routing::replicas::mesh::{Keys, Limits, MeshConfig, Outcome, Side};
+use proxy_routing::replicas::mesh::{Keys, Limits, LinkOutcome, MeshConfig, Side};
 use tokio::{
     io::{AsyncReadExt, AsyncWriteExt},
     net::{TcpListener, TcpStream},
@@ -40,11 +40,11 @@ async fn unauthenticated_connections_get_no_data_and_are_counted() {
     let mut wrong = b"RPIN\x01".to_vec();
     wrong.resize(5 + 48, 0x55);
     let cases = [
-        (tls_hello(), Outcome::NotMesh),
-        (b"GET / HTTP/1.1\r\nHost: mesh\r\n\r\n".to_vec(), Outcome::NotMesh),
-        (vec![0; 100_000], Outcome::NotMesh),
-        (b"RPIN\x02................".to_vec(), Outcome::Version),
-        (wrong, Outcome::WrongKey),
+        (tls_hello(), LinkOutcome::NotMesh),
+        (b"GET / HTTP/1.1\r\nHost: mesh\r\n\r\n".to_vec(), LinkOutcome::NotMesh),
+        (vec![0; 100_000], LinkOutcome::NotMesh),
+        (b"RPIN\x02................".to_vec(), LinkOutcome::Version),
+        (wrong, LinkOutcome::WrongKey),
     ];
     for (bytes, outcome) in cases {
         let before = count(outcome);
@@ -52,17 +52,17 @@ async fn unauthenticated_connections_get_no_data_and_are_counted() {
         assert_eq!(count(outcome), before + 1, "{outcome:?}");
         ping(&mut a, &mut b).await;
     }
-    let before = count(Outcome::Closed);
+    let before = count(LinkOutcome::Closed);
     drop(TcpStream::connect(a.address).await.unwrap());
-    eventually("counted", || count(Outcome::Closed) == before + 1).await;
+    eventually("counted", || count(LinkOutcome::Closed) == before + 1).await;
     let other = Keys { current: key(9), previous: Some(key(8)) };
     let other = Replica::start(3, MeshConfig { keys: other, peers: vec![a.peer()], ..config() }).await;
-    let (before, dialler_counters) = (count(Outcome::WrongKey), other.counters());
+    let (before, dialler_counters) = (count(LinkOutcome::WrongKey), other.counters());
     eventually("both keys of the other replica are refused", || {
         // On the first attempt, the dialler cannot distinguish a wrong key from a connection that was simply closed.
-        let outcomes =
-            [Outcome::Closed, Outcome::WrongKey].map(|result| dialler_counters.handshakes(Side::Dialled, result));
-        count(Outcome::WrongKey) >= before + 2 && outcomes[0] == 1 && outcomes[1] >= 1
+        let outcomes = [LinkOutcome::Closed, LinkOutcome::WrongKey]
+            .map(|result| dialler_counters.handshakes(Side::Dialled, result));
+        count(LinkOutcome::WrongKey) >= before + 2 && outcomes[0] == 1 && outcomes[1] >= 1
     })
     .await;
     ping(&mut a, &mut b).await;
@@ -87,10 +87,10 @@ async fn replayed_handshake_creates_no_link() {
     // then times out. Further replays are detected and get no reply.
     let (response, counters) = (send_unauthenticated(a.address, &recorded).await, a.counters());
     assert!(!response.is_empty() && response.len() < 200, "{}", response.len());
-    assert_eq!(counters.handshakes(Side::Accepted, Outcome::Timeout), 1);
+    assert_eq!(counters.handshakes(Side::Accepted, LinkOutcome::Timeout), 1);
     for n in 1..=20 {
         assert_eq!(send_unauthenticated(a.address, &recorded).await, b"");
-        assert_eq!(counters.handshakes(Side::Accepted, Outcome::Replayed), n);
+        assert_eq!(counters.handshakes(Side::Accepted, LinkOutcome::Replayed), n);
     }
     ping(&mut a, &mut b).await;
     assert_eq!((a.up_events, b.up_events), (1, 1));
@@ -123,14 +123,14 @@ async fn half_open_connections_do_not_lock_out_replicas() {
     ping(&mut a, &mut b).await;
     let kept = Limits::default().half_open as u64;
     // The new replica's connection evicted one more half-open connection.
-    assert_eq!(count(Outcome::Evicted), 1_000 - kept + 1);
+    assert_eq!(count(LinkOutcome::Evicted), 1_000 - kept + 1);
     for mut stream in idle.drain(..700) {
         let mut rest = Vec::new();
         let _ = timeout(TEST_TIMEOUT, stream.read_to_end(&mut rest)).await.expect("the connection is closed");
         assert_eq!(rest, b"");
     }
     drop(idle);
-    eventually("the remaining connections are closed", || count(Outcome::Closed) == kept - 1).await;
+    eventually("the remaining connections are closed", || count(LinkOutcome::Closed) == kept - 1).await;
     assert_eq!((a.up_events, b.up_events), (2, 1));
 }
 
@@ -140,7 +140,7 @@ async fn slow_handshake_times_out() {
     let (mut a, mut b) = linked_pair_with(MeshConfig { limits, ..config() }).await;
     // The short timeout may also have ended an earlier attempt to establish the link.
     let counters = a.counters();
-    let before = counters.handshakes(Side::Accepted, Outcome::Timeout);
+    let before = counters.handshakes(Side::Accepted, LinkOutcome::Timeout);
     let mut stream = TcpStream::connect(a.address).await.unwrap();
     let handshake_bytes = [b"RPIN\x01".as_slice(), &[3; 48]].concat();
     let mut sent = 0;
@@ -152,10 +152,10 @@ async fn slow_handshake_times_out() {
         tokio::time::sleep(Duration::from_millis(20)).await;
     }
     assert!(sent > 1);
-    assert_eq!(counters.handshakes(Side::Accepted, Outcome::Timeout), before + 1, "{sent} bytes were accepted");
+    assert_eq!(counters.handshakes(Side::Accepted, LinkOutcome::Timeout), before + 1, "{sent} bytes were accepted");
     // The timeout also applies when dialling a peer that never responds.
     let silent = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await.unwrap();
     a.handle.dial(silent.local_addr().unwrap());
-    eventually("the dial times out", || counters.handshakes(Side::Dialled, Outcome::Timeout) >= 1).await;
+    eventually("the dial times out", || counters.handshakes(Side::Dialled, LinkOutcome::Timeout) >= 1).await;
     ping(&mut a, &mut b).await;
 }

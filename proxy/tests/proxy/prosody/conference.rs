@@ -26,7 +26,7 @@ const SETTLE_TIMEOUT: Duration = Duration::from_secs(15);
 
 /// The distribution of a conference's participants over the shards.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum Verdict {
+pub(crate) enum Distribution {
     /// All participants are on this shard and see each other.
     Together(String),
     /// All participants have joined, but on different shards. Roompin exists to prevent this.
@@ -92,32 +92,32 @@ impl Conference {
     }
 
     /// Derives the verdict from the state of each participant.
-    pub(crate) fn verdict(&self) -> Verdict {
+    pub(crate) fn verdict(&self) -> Distribution {
         let everyone: BTreeSet<_> = self.members.iter().map(|member| member.nick.clone()).collect();
         let state: Vec<_> = self.members.iter().map(Participant::state).collect();
         let mut shards: BTreeSet<_> = state.iter().filter_map(|state| state.shard.clone()).collect();
         if shards.len() > 1 && state.iter().all(|state| state.joined) {
-            return Verdict::Split(shards);
+            return Distribution::Split(shards);
         }
         match shards.pop_first() {
             Some(shard) if state.iter().all(|state| state.joined && state.occupants == everyone) => {
-                Verdict::Together(shard)
+                Distribution::Together(shard)
             }
-            _ => Verdict::Incomplete(format!("{state:#?}")),
+            _ => Distribution::Incomplete(format!("{state:#?}")),
         }
     }
 
     /// Waits up to 15 s until the participants are either all on one shard or known to be split, and returns the
     /// verdict.
-    pub(crate) async fn settle(&self) -> Verdict {
-        wait_until(SETTLE_TIMEOUT, || !matches!(self.verdict(), Verdict::Incomplete(_))).await;
+    pub(crate) async fn settle(&self) -> Distribution {
+        wait_until(SETTLE_TIMEOUT, || !matches!(self.verdict(), Distribution::Incomplete(_))).await;
         self.verdict()
     }
 
     /// Returns the shard that all participants are on. Panics with the verdict if they are not together.
     pub(crate) async fn together(&self) -> String {
         match self.settle().await {
-            Verdict::Together(shard) => shard,
+            Distribution::Together(shard) => shard,
             other => panic!("room {:?}: {other:?}", self.room),
         }
     }

@@ -11,7 +11,7 @@ use tokio::sync::Barrier;
 
 use super::{
     address::Spelling,
-    conference::{Conference, Verdict, fresh_room, wait_until},
+    conference::{Conference, Distribution, fresh_room, wait_until},
     session::Transport,
 };
 use crate::support::{Port, Prosody, TestProxy, haproxy};
@@ -114,7 +114,7 @@ async fn simultaneous_first_requests_never_split() {
     );
     let _haproxy = haproxy("haproxy", front.address(), |_| sticky).await;
     let pairs = simultaneous_pairs(&format!("http://{}", front.address()), 20).await;
-    let split = pairs.iter().filter(|pair| matches!(pair.verdict(), Verdict::Split(_))).count();
+    let split = pairs.iter().filter(|pair| matches!(pair.verdict(), Distribution::Split(_))).count();
     println!("HAProxy split {split} of {} rooms", pairs.len());
     assert!(split > 0, "the two requests of a pair were never close enough");
 }
@@ -176,8 +176,8 @@ async fn harness_detects_a_split_room() {
         let shard = conference.together().await;
         conference.join_and_wait(Transport::WebSocket, None).await;
         match conference.settle().await {
-            Verdict::Together(all) if all == shard => {}
-            verdict => return assert!(matches!(verdict, Verdict::Split(_)), "{verdict:?}"),
+            Distribution::Together(all) if all == shard => {}
+            verdict => return assert!(matches!(verdict, Distribution::Split(_)), "{verdict:?}"),
         }
     }
     panic!("{MAX_ROOMS} clients without a room parameter all reached the right shard");

@@ -8,7 +8,7 @@ use crate::{
     },
     pin::Pin,
     room::RoomKey,
-    router::{Decision, Inserted, Merged, Outcome, Refusal},
+    router::{Decision, Inserted, Merged, PinEffect, Refusal},
     time::Timestamp,
 };
 
@@ -47,11 +47,11 @@ impl Cluster {
         // Only one request should be reported as having created the pin, and the others as having found it. Normally
         // that is the first local request. If another replica also claimed the room, it cannot know about the local
         // requests and reports its own request as the creator, so all local requests are reported as having found it.
-        let mut decision = if pending.claimed { Decision { outcome: Outcome::Found, ..decision } } else { decision };
+        let mut decision = if pending.claimed { Decision { outcome: PinEffect::Found, ..decision } } else { decision };
         for waiter in pending.waiters {
             self.respond(waiter, pin, decision);
             if matches!(waiter, Waiter::Request { .. }) {
-                decision.outcome = Outcome::Found;
+                decision.outcome = PinEffect::Found;
             }
         }
     }

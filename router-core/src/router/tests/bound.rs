@@ -11,12 +11,12 @@ fn new_limits_apply_immediately() {
     fixture.router.set_limits(TTL, 3);
     fixture.decide(2);
     fixture.router.set_limits(TTL, 1);
-    assert_eq!(fixture.decide(2).outcome, Outcome::Found);
+    assert_eq!(fixture.decide(2).outcome, PinEffect::Found);
     assert_eq!(fixture.router.len(), 3, "lowering the limit evicts no pin");
     fixture.advance(secs(10));
     fixture.decide(0);
     fixture.router.set_limits(secs(10), 2);
-    assert_eq!(fixture.decide(3).outcome, Outcome::Made, "the shorter TTL expires rooms 1 and 2");
+    assert_eq!(fixture.decide(3).outcome, PinEffect::Made, "the shorter TTL expires rooms 1 and 2");
     assert_eq!(fixture.router.len(), 2);
 }
 
@@ -42,7 +42,7 @@ fn sweeps_are_rate_limited() {
         fixture.advance(Duration::from_millis(10));
     }
     fixture.now = Timestamp(1_000_000) + TTL;
-    assert_eq!(fixture.decide(3).outcome, Outcome::Made, "room 0 has expired");
+    assert_eq!(fixture.decide(3).outcome, PinEffect::Made, "room 0 has expired");
     fixture.advance(Duration::from_millis(20));
     let refused = |fixture: &Fixture| fixture.router.decide(key(4), fixture.now, &[], None).is_err();
     assert!(refused(&fixture), "rooms 1 and 2 have expired, but the last sweep was only 20 ms ago");

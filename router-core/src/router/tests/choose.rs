@@ -73,17 +73,17 @@ fn higher_ranking_choice_wins_in_either_order() {
     let (a, b) = (one.id("a"), one.id("b"));
     let early = Pin { shard: name("b"), created: Timestamp(one.now.0 - 1), ..choose(&one, 1).unwrap() };
     let late = Pin { shard: name("a"), created: one.now, ..early.clone() };
-    assert_eq!(insert(&one, 1, early.clone()).decision, Decision { shard: b, outcome: Outcome::Made });
+    assert_eq!(insert(&one, 1, early.clone()).decision, Decision { shard: b, outcome: PinEffect::Made });
     let second = insert(&one, 1, late.clone());
-    assert_eq!(second.decision, Decision { shard: b, outcome: Outcome::Found });
+    assert_eq!(second.decision, Decision { shard: b, outcome: PinEffect::Found });
     assert_eq!(second.merged, Merged::Conflict { ours: b, theirs: a, tunnels: 0 });
-    assert_eq!(insert(&other, 1, late).decision.outcome, Outcome::Made);
+    assert_eq!(insert(&other, 1, late).decision.outcome, PinEffect::Made);
     let second = insert(&other, 1, early);
-    assert_eq!(second.decision, Decision { shard: b, outcome: Outcome::Moved { from: a } });
+    assert_eq!(second.decision, Decision { shard: b, outcome: PinEffect::Moved { from: a } });
     assert_eq!(second.merged, Merged::Moved { from: a, to: b, tunnels: 0 });
     assert_eq!((second.pin, one.router.digest()), (one.pin(1), other.router.digest()));
     // Other requests may have used an inserted pin, so `decide_again` cannot move it.
-    assert_eq!(one.router.decide_again(key(1), one.now, &[b], None).unwrap().outcome, Outcome::Found);
+    assert_eq!(one.router.decide_again(key(1), one.now, &[b], None).unwrap().outcome, PinEffect::Found);
 }
 
 #[test]
@@ -95,6 +95,6 @@ fn grant_older_than_tombstone_gets_next_epoch() {
     fixture.router.end(key(1), fixture.now).unwrap();
     let shard = fixture.id(granted.shard.as_str());
     let inserted = insert(&fixture, 1, granted);
-    assert_eq!(inserted.decision, Decision { shard, outcome: Outcome::Moved { from: fixture.id("b") } });
+    assert_eq!(inserted.decision, Decision { shard, outcome: PinEffect::Moved { from: fixture.id("b") } });
     assert_eq!((inserted.pin.epoch, inserted.pin.ended, fixture.route(1)), (3, false, Route::Pinned(shard)));
 }

@@ -30,7 +30,7 @@ fn concurrent_first_requests_get_same_shard() {
     for n in 0..2000 {
         let decisions: Vec<_> = seen.iter().map(|all| all[n]).collect();
         assert!(decisions.iter().all(|d| d.shard == decisions[0].shard), "{decisions:?}");
-        let made = decisions.iter().filter(|d| d.outcome == Outcome::Made).count();
+        let made = decisions.iter().filter(|d| d.outcome == PinEffect::Made).count();
         assert_eq!(made, 1);
     }
     let rooms: Vec<_> = fixture.router.shards().iter().map(|s| fixture.router.rooms_on(s.id)).collect();
@@ -51,7 +51,7 @@ fn concurrent_moves_get_same_shard() {
     for n in 0..500 {
         let decisions: Vec<_> = seen.iter().map(|all| all[n]).collect();
         assert!(decisions.iter().all(|d| d.shard == decisions[0].shard && d.shard != a));
-        let moved = decisions.iter().filter(|d| d.outcome == Outcome::Moved { from: a }).count();
+        let moved = decisions.iter().filter(|d| d.outcome == PinEffect::Moved { from: a }).count();
         assert_eq!((moved, fixture.pin(n as u64).epoch), (1, 2));
     }
 }

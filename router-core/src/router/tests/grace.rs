@@ -56,7 +56,7 @@ fn failing_shard_gets_no_new_rooms_and_loses_its_rooms_after_the_grace_period() 
         assert_eq!(fixture.router.choose(key(1), fixture.now, None), Err(Refusal::Awaited));
         assert_eq!(fixture.router.preview(key(1), fixture.now, || None), Some(a));
         fixture.advance(INSTANT);
-        assert_eq!(fixture.decide(1), Decision { shard: b, outcome: Outcome::Moved { from: a } });
+        assert_eq!(fixture.decide(1), Decision { shard: b, outcome: PinEffect::Moved { from: a } });
     }
 }
 

@@ -121,7 +121,7 @@ fn tombstone_is_kept_until_it_expires() {
     let fixture = Fixture::bounded(&["a"], 1);
     fixture.decide(1);
     fixture.router.end(key(1), fixture.now);
-    assert_eq!(fixture.decide(2).outcome, Outcome::Made);
+    assert_eq!(fixture.decide(2).outcome, PinEffect::Made);
 }
 
 pub(super) fn pins() -> impl Strategy<Value = (u64, Pin)> {

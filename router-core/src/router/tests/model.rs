@@ -109,15 +109,15 @@ impl Model {
     }
 
     /// Checks the outcome for a room without a live pin. It has moved only if it was unpinned from another shard.
-    fn check_placement(&self, n: u64, shard: ShardId, outcome: Outcome) -> Result<(), TestCaseError> {
+    fn check_placement(&self, n: u64, shard: ShardId, outcome: PinEffect) -> Result<(), TestCaseError> {
         match self.rooms.get(&n).filter(|room| room.ended && room.shard != shard) {
-            Some(room) if room.tunnels > 0 => prop_assert_eq!(outcome, Outcome::Moved { from: room.shard }),
+            Some(room) if room.tunnels > 0 => prop_assert_eq!(outcome, PinEffect::Moved { from: room.shard }),
             // Without tunnels, the tombstone may have expired or been swept.
             Some(room) => {
-                let allowed = [Outcome::Made, Outcome::Moved { from: room.shard }];
+                let allowed = [PinEffect::Made, PinEffect::Moved { from: room.shard }];
                 prop_assert!(allowed.contains(&outcome));
             }
-            None => prop_assert_eq!(outcome, Outcome::Made),
+            None => prop_assert_eq!(outcome, PinEffect::Made),
         }
         Ok(())
     }
@@ -125,17 +125,17 @@ impl Model {
     fn decide(&mut self, n: u64) -> Result<(), TestCaseError> {
         let result = self.fixture.router.decide(key(n), self.fixture.now, &[], None);
         let before = self.expected_route(n);
-        if let Ok(Decision { shard, outcome: Outcome::Made | Outcome::Moved { .. } }) = result {
+        if let Ok(Decision { shard, outcome: PinEffect::Made | PinEffect::Moved { .. } }) = result {
             // Invariant 4: no new room for a shard that is not ready.
             prop_assert_eq!(self.states[&shard], ShardState::Ready);
         }
         let any_ready = self.states.values().any(|&s| s == ShardState::Ready);
         match (before, result) {
-            (Route::Pinned(at), Ok(Decision { shard, outcome: Outcome::Found })) => {
+            (Route::Pinned(at), Ok(Decision { shard, outcome: PinEffect::Found })) => {
                 prop_assert_eq!(at, shard);
                 self.touch(n);
             }
-            (Route::Lost(at), Ok(Decision { shard, outcome: Outcome::Moved { from } })) => {
+            (Route::Lost(at), Ok(Decision { shard, outcome: PinEffect::Moved { from } })) => {
                 prop_assert_eq!(at, from);
                 self.put(n, shard, false);
             }
@@ -215,11 +215,11 @@ impl Model {
         let id = self.ids[shard];
         prop_assert_eq!(self.fixture.router.pin(key(n), &name("x"), self.fixture.now), Err(PinError::UnknownShard));
         match (live, self.fixture.router.pin(key(n), &name(SHARDS[shard]), self.fixture.now)) {
-            (Some(at), Ok(Outcome::Found)) => {
+            (Some(at), Ok(PinEffect::Found)) => {
                 prop_assert_eq!(at, id);
                 self.touch(n);
             }
-            (Some(at), Ok(Outcome::Moved { from })) => {
+            (Some(at), Ok(PinEffect::Moved { from })) => {
                 prop_assert!(at == from && at != id);
                 self.put(n, id, false);
             }

@@ -17,7 +17,7 @@ fn outage() -> (Fixture, Vec<ShardId>) {
 }
 
 /// Returns the outcome of a decision for one of the shard's rooms.
-fn decide_room_of(fixture: &Fixture, rooms: &[ShardId], shard: &str) -> Result<Outcome, Refusal> {
+fn decide_room_of(fixture: &Fixture, rooms: &[ShardId], shard: &str) -> Result<PinEffect, Refusal> {
     let shard = fixture.id(shard);
     let room = rooms.iter().position(|at| *at == shard).unwrap();
     fixture.router.decide(key(room as u64), fixture.now, &[], None).map(|decision| decision.outcome)
@@ -28,17 +28,17 @@ fn first_recovered_shard_does_not_get_all_rooms() {
     let (mut fixture, rooms) = outage();
     fixture.advance(secs(60));
     probe(&fixture, "a", true);
-    assert_eq!(decide_room_of(&fixture, &rooms, "a"), Ok(Outcome::Found));
+    assert_eq!(decide_room_of(&fixture, &rooms, "a"), Ok(PinEffect::Found));
     assert_eq!(decide_room_of(&fixture, &rooms, "b"), Err(Refusal::Awaited));
     assert!(matches!(fixture.route(1000), Route::Unknown) && fixture.decide(1000).shard == fixture.id("a"), "new room");
     fixture.advance(secs(2));
     probe(&fixture, "b", true);
-    assert_eq!(decide_room_of(&fixture, &rooms, "b"), Ok(Outcome::Found));
+    assert_eq!(decide_room_of(&fixture, &rooms, "b"), Ok(PinEffect::Found));
     // Rooms stop waiting for a shard that stays down.
     fixture.advance(RECOVERY - secs(3));
     assert_eq!(decide_room_of(&fixture, &rooms, "c"), Err(Refusal::Awaited));
     fixture.advance(secs(1));
-    assert_eq!(decide_room_of(&fixture, &rooms, "c"), Ok(Outcome::Moved { from: fixture.id("c") }));
+    assert_eq!(decide_room_of(&fixture, &rooms, "c"), Ok(PinEffect::Moved { from: fixture.id("c") }));
 }
 
 #[test]
@@ -49,7 +49,7 @@ fn flapping_shard_does_not_extend_wait_for_dead_shard() {
     probe(&fixture, "a", false);
     fixture.advance(secs(1));
     probe(&fixture, "a", true);
-    assert_eq!(decide_room_of(&fixture, &rooms, "b"), Ok(Outcome::Moved { from: fixture.id("b") }));
+    assert_eq!(decide_room_of(&fixture, &rooms, "b"), Ok(PinEffect::Moved { from: fixture.id("b") }));
     // Shard `b` recovers, and then fails again in another full outage.
     probe(&fixture, "b", true);
     for shard in ["a", "b"] {
@@ -65,10 +65,10 @@ fn recovery_period_does_not_apply_to_single_failure_or_override() {
     let (fixture, rooms) = outage();
     fixture.operator(fixture.id("b"), ShardState::Down);
     probe(&fixture, "a", true);
-    assert_eq!(decide_room_of(&fixture, &rooms, "b"), Ok(Outcome::Moved { from: fixture.id("b") }));
+    assert_eq!(decide_room_of(&fixture, &rooms, "b"), Ok(PinEffect::Moved { from: fixture.id("b") }));
     let mut fixture = Fixture::new(&["a", "b", "c"]);
     fixture.advance(secs(60));
     let rooms: Vec<_> = (0..60).map(|n| fixture.decide(n).shard).collect();
     probe(&fixture, "a", false);
-    assert_eq!(decide_room_of(&fixture, &rooms, "a"), Ok(Outcome::Moved { from: fixture.id("a") }));
+    assert_eq!(decide_room_of(&fixture, &rooms, "a"), Ok(PinEffect::Moved { from: fixture.id("a") }));
 }

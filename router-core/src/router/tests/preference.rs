@@ -41,7 +41,7 @@ fn changing_live_release_moves_no_room() {
     assert!(before.iter().all(|&shard| release_of(&fixture, shard) == "a"));
     let preference = set_live_release(&fixture, "b");
     for (n, shard) in (0..50).zip(before) {
-        assert_eq!(decide(&fixture, n, preference.as_ref()), Decision { shard, outcome: Outcome::Found });
+        assert_eq!(decide(&fixture, n, preference.as_ref()), Decision { shard, outcome: PinEffect::Found });
         assert_eq!(fixture.router.preview(key(n), fixture.now, || preference.clone()), Some(shard));
         let known = fixture.router.choose(key(n), fixture.now, preference.as_ref()).unwrap();
         assert!(known.shard.as_str().starts_with('a'));
@@ -72,7 +72,7 @@ fn room_falls_back_when_its_release_has_no_ready_shard() {
         fixture.operator(fixture.id(shard), ShardState::Down);
     }
     let moved = decide(&fixture, 0, preference.as_ref());
-    assert!(matches!(moved.outcome, Outcome::Moved { .. }) && release_of(&fixture, moved.shard) == "a");
+    assert!(matches!(moved.outcome, PinEffect::Moved { .. }) && release_of(&fixture, moved.shard) == "a");
     assert_eq!(fixture.router.missed(moved, preference.as_ref()), Some(Missed::Release(label("b").unwrap())));
     assert_eq!(
         fixture.router.any(1, preference.as_ref()).map(|shard| release_of(&fixture, shard)).as_deref(),
@@ -81,7 +81,7 @@ fn room_falls_back_when_its_release_has_no_ready_shard() {
     for shard in ["b1", "b2"] {
         fixture.operator(fixture.id(shard), ShardState::Ready);
     }
-    assert_eq!(decide(&fixture, 0, preference.as_ref()), Decision { outcome: Outcome::Found, ..moved });
+    assert_eq!(decide(&fixture, 0, preference.as_ref()), Decision { outcome: PinEffect::Found, ..moved });
 }
 
 /// After a failed connection, the other shard of the release is tried before any other release.

@@ -105,10 +105,10 @@ fn route_matches_truth_table_of_local_view_and_votes() {
                 let a = fixture.id("a");
                 match route {
                     Route::Lost(from) => {
-                        assert_eq!(decided, Ok(Decision { shard: a, outcome: Outcome::Moved { from } }), "{case}");
+                        assert_eq!(decided, Ok(Decision { shard: a, outcome: PinEffect::Moved { from } }), "{case}");
                     }
                     Route::Pinned(shard) => {
-                        assert_eq!(decided, Ok(Decision { shard, outcome: Outcome::Found }), "{case}");
+                        assert_eq!(decided, Ok(Decision { shard, outcome: PinEffect::Found }), "{case}");
                     }
                     _ => assert_eq!(decided, Err(Refusal::Awaited), "{case}"),
                 }

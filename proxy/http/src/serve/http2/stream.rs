@@ -25,7 +25,7 @@ pub(super) struct Endpoints {
 
 /// The result of a request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Outcome {
+pub(super) enum StreamOutcome {
     Responded,
     Malformed,
     /// The client reset the stream before the response started.
@@ -44,7 +44,7 @@ pub(super) struct Stream<'a> {
 }
 
 impl Stream<'_> {
-    pub(super) async fn serve(&mut self) -> Outcome {
+    pub(super) async fn serve(&mut self) -> StreamOutcome {
         let (handler, &Endpoints { listener, peer, .. }) = (self.handler, self.endpoints);
         let (client, settings) = (&mut self.client, &*self.settings);
 
@@ -58,7 +58,7 @@ impl Stream<'_> {
             Ok(request) => request,
             Err(error) => {
                 refuse(&mut client.responder, error.into(), false);
-                return Outcome::Malformed;
+                return StreamOutcome::Malformed;
             }
         };
 
@@ -76,11 +76,11 @@ impl Stream<'_> {
         }
 
         if !client.responder.has_started() {
-            return Outcome::Cancelled;
+            return StreamOutcome::Cancelled;
         }
         if self.has_body && !client.body.is_end_stream() {
             Box::pin(client.discard_body()).await;
         }
-        Outcome::Responded
+        StreamOutcome::Responded
     }
 }

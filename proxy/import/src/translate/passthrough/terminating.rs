@@ -15,7 +15,7 @@ use crate::{
     sections::{Block, Line},
     tokens::Tokens,
     translate::{condition::Acls, input::Input, releases::Map},
-    verdict::{Verdict, built_in, carried, not_carried},
+    verdict::{LineVerdict, built_in, carried, not_carried},
 };
 
 const DETECTED: &str = "Roompin tells HTTP from TURN by ALPN and the first byte, and serves no other protocol";
@@ -239,7 +239,7 @@ impl<'a> Frontend<'_, 'a> {
 }
 
 /// Records `verdict` for a line and consumes all of its words, so that none is reported as untranslated.
-fn give(line: &Line, verdict: Verdict, report: &mut Report) {
+fn give(line: &Line, verdict: LineVerdict, report: &mut Report) {
     report.translate(line, |tokens| {
         tokens.rest();
         verdict

@@ -5,7 +5,7 @@ use proxy_config::Login;
 
 use super::Inspector;
 use crate::meeting_check::{
-    client::{Failure, Target},
+    client::{InspectionFailure, Target},
     fault::Fault,
 };
 
@@ -27,16 +27,16 @@ impl Inspector {
                 self.seen.jicofo_http = None;
                 responds
             }
-            Err(Failure::Inconclusive) => self.seen.jicofo,
+            Err(InspectionFailure::Inconclusive) => self.seen.jicofo,
             // The session stays open, because it proves that Prosody has not restarted with another login.
-            Err(Failure::Fault(fault @ Fault::Timeout(_))) => {
+            Err(InspectionFailure::Fault(fault @ Fault::Timeout(_))) => {
                 if self.seen.connection_fault.is_none() {
                     self.seen.connection_fault = Some(fault);
                     self.due = None;
                 }
                 None
             }
-            Err(Failure::Fault(_)) => {
+            Err(InspectionFailure::Fault(_)) => {
                 self.end_session();
                 self.seen.jicofo
             }
@@ -49,7 +49,7 @@ impl Inspector {
         if self.seen.has_found_jicofo || self.seen.site.knows("hosts.focus") { responds } else { None }
     }
 
-    async fn ping_over_xmpp(&mut self, target: Target<'_>) -> Result<Option<bool>, Failure> {
+    async fn ping_over_xmpp(&mut self, target: Target<'_>) -> Result<Option<bool>, InspectionFailure> {
         let Some(session) = &mut self.session else { return Ok(None) };
         if !session.is_logged_in {
             session.keep_alive();
@@ -96,8 +96,10 @@ impl Inspector {
             Ok((200, _)) => Some(true),
             Ok((502 | 504, _)) => Some(false),
             Ok(_) => None,
-            Err(Failure::Inconclusive) => return self.seen.jicofo,
-            Err(Failure::Fault(_)) => self.web.fetch(target, Method::HEAD, "/config.js").await.ok().map(|_| false),
+            Err(InspectionFailure::Inconclusive) => return self.seen.jicofo,
+            Err(InspectionFailure::Fault(_)) => {
+                self.web.fetch(target, Method::HEAD, "/config.js").await.ok().map(|_| false)
+            }
         };
 
         self.seen.has_http_api = responds.is_some_and(|responds| responds || self.seen.has_http_api);

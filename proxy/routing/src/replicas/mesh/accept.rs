@@ -18,9 +18,9 @@ use tokio::{
 
 use super::{
     Shared,
-    counters::{Outcome, Side},
+    counters::{LinkOutcome, Side},
     handshake,
-    hello::Verdict,
+    hello::LinkVerdict,
     link,
     table::Admission,
 };
@@ -80,7 +80,7 @@ impl HalfOpen {
 
         if let Some((_, oldest)) = oldest {
             oldest.abort();
-            shared.counters.count(Side::Accepted, Outcome::Evicted);
+            shared.counters.count(Side::Accepted, LinkOutcome::Evicted);
         }
     }
 }
@@ -100,20 +100,23 @@ impl Drop for HalfOpenSlot {
 
 async fn handle_connection(shared: Arc<Shared>, mut stream: TcpStream, from: SocketAddr, slot: HalfOpenSlot) {
     let handshake = tokio::time::timeout(shared.limits.handshake, run_handshake(&shared, &mut stream, slot)).await;
-    let outcome = match handshake.unwrap_or(Err(Outcome::Timeout)) {
+    let outcome = match handshake.unwrap_or(Err(LinkOutcome::Timeout)) {
         Ok(accepted) => {
             let Accepted { session, registration, verdict } = *accepted;
             let node = registration.node;
             // The link task sends the verdict, the handshake's final message, before any frames.
             shared.spawn(shared.link().run(stream, session, registration, verdict));
             tracing::debug!(replica = %node.id, %from, "accepted a mesh connection");
-            Outcome::Linked
+            LinkOutcome::Linked
         }
         Err(outcome) => outcome,
     };
 
     shared.counters.count(Side::Accepted, outcome);
-    let is_invalid = matches!(outcome, Outcome::NotMesh | Outcome::WrongKey | Outcome::Replayed | Outcome::Malformed);
+    let is_invalid = matches!(
+        outcome,
+        LinkOutcome::NotMesh | LinkOutcome::WrongKey | LinkOutcome::Replayed | LinkOutcome::Malformed
+    );
     if is_invalid && shared.should_warn() {
         tracing::warn!(%from, why = outcome.as_str(), "refused a connection to the mesh (similar warnings are suppressed)");
     }
@@ -125,8 +128,12 @@ struct Accepted {
     verdict: Vec<u8>,
 }
 
-async fn run_handshake(shared: &Shared, stream: &mut TcpStream, slot: HalfOpenSlot) -> Result<Box<Accepted>, Outcome> {
-    link::configure_socket(stream).map_err(|_| Outcome::Closed)?;
+async fn run_handshake(
+    shared: &Shared,
+    stream: &mut TcpStream,
+    slot: HalfOpenSlot,
+) -> Result<Box<Accepted>, LinkOutcome> {
+    link::configure_socket(stream).map_err(|_| LinkOutcome::Closed)?;
     let me = shared.hello();
     let peer = handshake::accept(stream, &shared.keys.load_full(), &shared.recent, &me).await?;
     // The peer is authenticated, so it no longer counts against the limit on unauthenticated connections.
@@ -140,23 +147,23 @@ async fn run_handshake(shared: &Shared, stream: &mut TcpStream, slot: HalfOpenSl
                 changes.borrow_and_update();
                 match shared.table.admit(me.node.id, &hello, version, session.tag) {
                     Admission::Link(registration) => {
-                        let verdict = handshake::sealed_verdict(&mut session, Verdict::Accepted);
+                        let verdict = handshake::sealed_verdict(&mut session, LinkVerdict::Accepted);
                         return Ok(Box::new(Accepted { session, registration, verdict }));
                     }
                     // The table owns the sending side of `changes`, so waiting cannot fail while the table exists.
-                    Admission::Wait => changes.changed().await.map_err(|_| Outcome::Leaving)?,
-                    Admission::Duplicate(tag) => break Verdict::Duplicate(tag),
-                    Admission::Rejected(reason) => break Verdict::Rejected(reason),
+                    Admission::Wait => changes.changed().await.map_err(|_| LinkOutcome::Leaving)?,
+                    Admission::Duplicate(tag) => break LinkVerdict::Duplicate(tag),
+                    Admission::Rejected(reason) => break LinkVerdict::Rejected(reason),
                 }
             }
         }
         Err(reason) => {
             shared.log_incompatible(&hello, reason);
-            Verdict::Rejected(reason)
+            LinkVerdict::Rejected(reason)
         }
     };
 
     let sealed = handshake::sealed_verdict(&mut session, verdict);
-    stream.write_all(&sealed).await.map_err(|_| Outcome::Closed)?;
+    stream.write_all(&sealed).await.map_err(|_| LinkOutcome::Closed)?;
     Err(verdict.outcome())
 }

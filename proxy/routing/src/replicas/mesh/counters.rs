@@ -6,7 +6,7 @@ use router_core::cluster::Lane;
 
 /// Result of an attempt to establish a link, on either side.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-pub enum Outcome {
+pub enum LinkOutcome {
     /// The link was established.
     Linked,
     /// A link already exists, so this connection is redundant.
@@ -43,7 +43,7 @@ pub enum Outcome {
     Unreachable,
 }
 
-impl Outcome {
+impl LinkOutcome {
     /// All variants, in declaration order.
     pub const ALL: [Self; 16] = [
         Self::Linked,
@@ -122,7 +122,7 @@ pub enum Direction {
 /// Atomic counters since the mesh started. They are cheap to share and to read.
 #[derive(Debug, Default)]
 pub struct Counters {
-    handshakes: [[AtomicU64; Outcome::ALL.len()]; 2],
+    handshakes: [[AtomicU64; LinkOutcome::ALL.len()]; 2],
     frames: [[AtomicU64; 2]; 2],
     bytes: [[AtomicU64; 2]; 2],
     dropped: [AtomicU64; 2],
@@ -133,7 +133,7 @@ pub struct Counters {
 impl Counters {
     /// Returns the number of link attempts with this outcome.
     #[must_use]
-    pub fn handshakes(&self, side: Side, outcome: Outcome) -> u64 {
+    pub fn handshakes(&self, side: Side, outcome: LinkOutcome) -> u64 {
         self.handshakes[side as usize][outcome as usize].load(Ordering::Relaxed)
     }
 
@@ -167,7 +167,7 @@ impl Counters {
         self.links.load(Ordering::Relaxed)
     }
 
-    pub(super) fn count(&self, side: Side, outcome: Outcome) {
+    pub(super) fn count(&self, side: Side, outcome: LinkOutcome) {
         self.handshakes[side as usize][outcome as usize].fetch_add(1, Ordering::Relaxed);
     }
 
@@ -197,7 +197,7 @@ mod tests {
     fn every_outcome_has_its_own_counter_and_label() {
         let counters = Counters::default();
         let mut labels = std::collections::HashSet::new();
-        for (n, outcome) in Outcome::ALL.into_iter().enumerate() {
+        for (n, outcome) in LinkOutcome::ALL.into_iter().enumerate() {
             assert_eq!(outcome as usize, n);
             assert!(labels.insert(outcome.as_str()));
             counters.count(Side::Dialled, outcome);

@@ -18,9 +18,9 @@ use tokio::{net::TcpStream, sync::Notify, task::AbortHandle, time::Instant};
 
 use super::{
     Shared,
-    counters::{Outcome, Side},
+    counters::{LinkOutcome, Side},
     handshake,
-    hello::Verdict,
+    hello::LinkVerdict,
     link,
 };
 
@@ -51,7 +51,7 @@ struct Target {
     /// Time of the last dial request.
     requested_at: Mutex<Option<Instant>>,
     /// Outcome of the latest attempt.
-    outcome: Mutex<Option<Outcome>>,
+    outcome: Mutex<Option<LinkOutcome>>,
     wake: Notify,
 }
 
@@ -136,19 +136,21 @@ impl Targets {
     }
 
     /// Returns each discovered address whose latest dial attempt failed, with the outcome of that attempt.
-    pub(super) fn failures(&self) -> Vec<(SocketAddr, Outcome)> {
+    pub(super) fn failures(&self) -> Vec<(SocketAddr, LinkOutcome)> {
         let map = self.lock();
         let listed = map.values().filter(|(target, _)| target.listed.load(Ordering::Relaxed));
         let outcomes = listed.filter_map(|(target, _)| Some((target.address, (*target.outcome.lock())?)));
 
         outcomes
-            .filter(|(_, outcome)| !matches!(outcome, Outcome::Linked | Outcome::Duplicate | Outcome::Itself))
+            .filter(|(_, outcome)| {
+                !matches!(outcome, LinkOutcome::Linked | LinkOutcome::Duplicate | LinkOutcome::Itself)
+            })
             .collect()
     }
 
     /// Returns whether one of the addresses has turned out to lead to this process.
     pub(super) fn has_dialled_itself(&self) -> bool {
-        self.lock().values().any(|(target, _)| *target.outcome.lock() == Some(Outcome::Itself))
+        self.lock().values().any(|(target, _)| *target.outcome.lock() == Some(LinkOutcome::Itself))
     }
 
     /// Stops all dialling.
@@ -164,7 +166,7 @@ impl Target {
     }
 
     /// Records the outcome of the latest attempt.
-    fn record_outcome(&self, outcome: Outcome) {
+    fn record_outcome(&self, outcome: LinkOutcome) {
         *self.outcome.lock() = Some(outcome);
     }
 }
@@ -182,7 +184,7 @@ struct Dialler {
     /// Whether the next attempt uses the previous pre-shared key. During a key rotation, the peer may not have the
     /// current key yet.
     previous: bool,
-    last: Option<Outcome>,
+    last: Option<LinkOutcome>,
     /// Time at which the address became unreachable, and whether a warning has been logged.
     unreachable_since: Option<(Instant, bool)>,
 }
@@ -241,9 +243,9 @@ impl Dialler {
             match outcome {
                 // The address belongs to this process itself, which cannot change while the process runs, so never dial
                 // it again.
-                Outcome::Itself => return std::future::pending().await,
-                Outcome::Duplicate => immediately = self.lost != lost,
-                Outcome::WrongKey | Outcome::Closed => self.previous = !self.previous,
+                LinkOutcome::Itself => return std::future::pending().await,
+                LinkOutcome::Duplicate => immediately = self.lost != lost,
+                LinkOutcome::WrongKey | LinkOutcome::Closed => self.previous = !self.previous,
                 _ => {}
             }
         }
@@ -260,7 +262,7 @@ impl Dialler {
             }
 
             since.get_or_insert_with(|| {
-                self.target.record_outcome(Outcome::Linked);
+                self.target.record_outcome(LinkOutcome::Linked);
                 Instant::now()
             });
             if changes.changed().await.is_err() {
@@ -270,7 +272,7 @@ impl Dialler {
         }
     }
 
-    async fn attempt(&mut self) -> Outcome {
+    async fn attempt(&mut self) -> LinkOutcome {
         let shared = Arc::clone(&self.shared);
         let mut stream = loop {
             match tokio::time::timeout(shared.limits.connect, local_error::connect(self.target.address)).await {
@@ -278,20 +280,20 @@ impl Dialler {
                 // A local error, such as a lack of file descriptors, says nothing about the peer. Retry without
                 // recording an outcome.
                 Ok(Err(error)) if local_error::is_local(&error) => tokio::time::sleep(shared.limits.backoff_min).await,
-                _ => return Outcome::Unreachable,
+                _ => return LinkOutcome::Unreachable,
             }
         };
         if link::configure_socket(&stream).is_err() {
-            return Outcome::Unreachable;
+            return LinkOutcome::Unreachable;
         }
 
         let result = tokio::time::timeout(shared.limits.handshake, self.run_handshake(&mut stream)).await;
-        match result.unwrap_or(Err(Outcome::Timeout)) {
+        match result.unwrap_or(Err(LinkOutcome::Timeout)) {
             Ok(result) => {
                 let (session, registration) = *result;
                 self.lost = None;
                 shared.spawn(shared.link().run(stream, session, registration, Vec::new()));
-                Outcome::Linked
+                LinkOutcome::Linked
             }
             Err(outcome) => outcome,
         }
@@ -300,10 +302,10 @@ impl Dialler {
     async fn run_handshake(
         &mut self,
         stream: &mut TcpStream,
-    ) -> Result<Box<(super::noise::Session, super::table::LinkRegistration)>, Outcome> {
+    ) -> Result<Box<(super::noise::Session, super::table::LinkRegistration)>, LinkOutcome> {
         let keys = self.shared.keys.load_full();
         let key = keys.previous.as_ref().filter(|_| self.previous).unwrap_or(&keys.current);
-        let check_key = matches!(self.last, Some(Outcome::Closed | Outcome::WrongKey));
+        let check_key = matches!(self.last, Some(LinkOutcome::Closed | LinkOutcome::WrongKey));
         let handshake::Authenticated { mut session, hello } = handshake::dial(stream, key, check_key).await?;
 
         let id = hello.node.id;
@@ -313,7 +315,7 @@ impl Dialler {
 
         let version = match me.negotiate(&hello) {
             Ok(version) => version,
-            Err(Outcome::Itself) => return Err(Outcome::Itself),
+            Err(LinkOutcome::Itself) => return Err(LinkOutcome::Itself),
             Err(reason) => {
                 self.shared.log_incompatible(&hello, reason);
                 // Send our hello so that the peer can log the mismatch too. Its verdict is irrelevant.
@@ -324,44 +326,44 @@ impl Dialler {
 
         let claim = self.shared.table.claim(id)?;
         match handshake::send_hello(stream, &mut session, &me).await? {
-            Verdict::Accepted => {
+            LinkVerdict::Accepted => {
                 let registration = claim.succeed(hello.node, version, session.tag)?;
                 Ok(Box::new((session, registration)))
             }
-            Verdict::Duplicate(tag) => {
+            LinkVerdict::Duplicate(tag) => {
                 drop(claim);
                 if !self.shared.table.has(id) {
                     self.lost = Some((id, tag));
                 }
-                Err(Outcome::Duplicate)
+                Err(LinkOutcome::Duplicate)
             }
-            Verdict::Rejected(reason) => Err(reason),
+            LinkVerdict::Rejected(reason) => Err(reason),
         }
     }
 
     /// Logs a failure when it first occurs, rather than on every attempt.
-    fn log(&mut self, outcome: Outcome) {
+    fn log(&mut self, outcome: LinkOutcome) {
         let address = self.target.address;
         let why = outcome.as_str();
         let changed = self.last != Some(outcome);
         self.last = Some(outcome);
-        if outcome != Outcome::Unreachable {
+        if outcome != LinkOutcome::Unreachable {
             self.unreachable_since = None;
         }
 
         match outcome {
-            Outcome::Unreachable => {
+            LinkOutcome::Unreachable => {
                 let (since, logged) = self.unreachable_since.get_or_insert((Instant::now(), false));
                 if !*logged && since.elapsed() >= UNREACHABLE_WARNING_DELAY {
                     *logged = true;
                     tracing::warn!(%address, "replica is unreachable, retrying");
                 }
             }
-            Outcome::Linked | Outcome::Duplicate => {}
-            Outcome::Itself => tracing::info!(%address, "peer address belongs to this replica, skipping it"),
+            LinkOutcome::Linked | LinkOutcome::Duplicate => {}
+            LinkOutcome::Itself => tracing::info!(%address, "peer address belongs to this replica, skipping it"),
             // Both sides have already logged these rejections in more detail.
-            Outcome::RoomKey | Outcome::Version | Outcome::SameAddress => {}
-            Outcome::WrongKey if changed => {
+            LinkOutcome::RoomKey | LinkOutcome::Version | LinkOutcome::SameAddress => {}
+            LinkOutcome::WrongKey if changed => {
                 tracing::warn!(%address, why, "refused by a replica with a different cluster.key_file, retrying");
             }
             _ if changed => tracing::warn!(%address, why, "cannot establish a link to a replica, retrying"),

@@ -9,7 +9,7 @@ use router_core::{
 use super::{
     frame,
     handshake::accept,
-    hello::{Hello, MAX_HELLO, MAX_VERDICT, Verdict},
+    hello::{Hello, LinkVerdict, MAX_HELLO, MAX_VERDICT},
     noise::{Keys, ReplayCache},
 };
 
@@ -37,9 +37,9 @@ pub fn hello(data: &[u8]) {
         assert_eq!(hello.negotiate(&me()).err(), me().negotiate(&hello).err(), "both sides come to the same result");
     }
     if data.len() <= MAX_VERDICT
-        && let Some(verdict) = Verdict::decode(data)
+        && let Some(verdict) = LinkVerdict::decode(data)
     {
-        assert_eq!(Verdict::decode(&verdict.encode()), Some(verdict));
+        assert_eq!(LinkVerdict::decode(&verdict.encode()), Some(verdict));
     }
 }
 
@@ -68,7 +68,7 @@ pub fn handshake(data: &[u8]) {
 pub fn seeds(name: &str) -> Vec<Vec<u8>> {
     use router_core::cluster::Lane;
 
-    use super::{counters::Outcome, noise};
+    use super::{counters::LinkOutcome, noise};
     match name {
         "mesh_frames" => {
             let mut message = Vec::new();
@@ -81,8 +81,9 @@ pub fn seeds(name: &str) -> Vec<Vec<u8>> {
         "mesh_hello" => {
             let mut six = me();
             six.node.address = "[2001:db8::7]:1".parse().expect("an address");
-            let verdicts = [Verdict::Accepted, Verdict::Duplicate(77), Verdict::Rejected(Outcome::Full)];
-            [me().encode(), six.encode()].into_iter().chain(verdicts.map(Verdict::encode)).collect()
+            let verdicts =
+                [LinkVerdict::Accepted, LinkVerdict::Duplicate(77), LinkVerdict::Rejected(LinkOutcome::Full)];
+            [me().encode(), six.encode()].into_iter().chain(verdicts.map(LinkVerdict::encode)).collect()
         }
         "mesh_handshake" => {
             let (_, first) = noise::initiate(&key(3)).expect("a key of the right length");

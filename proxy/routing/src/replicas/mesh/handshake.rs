@@ -15,8 +15,8 @@ use proxy_config::mesh_key::MeshKey;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 
 use super::{
-    counters::Outcome,
-    hello::{Hello, MAX_HELLO, MAX_VERDICT, Verdict},
+    counters::LinkOutcome,
+    hello::{Hello, LinkVerdict, MAX_HELLO, MAX_VERDICT},
     noise::{
         self, FIRST_MESSAGE_LEN, Keys, MAGIC_LEN, PREFACE, ReplayCache, SECOND_MESSAGE_OVERHEAD, Session, TAG_LEN,
     },
@@ -44,31 +44,31 @@ pub(super) async fn accept<S: AsyncRead + AsyncWrite + Unpin>(
     keys: &Keys,
     recent: &ReplayCache,
     me: &Hello,
-) -> Result<Authenticated, Outcome> {
+) -> Result<Authenticated, LinkOutcome> {
     let mut preface = [0; PREFACE.len()];
     // Check the magic bytes first, because a client of another protocol may send less than a full preface.
-    stream.read_exact(&mut preface[..MAGIC_LEN]).await.map_err(|_| Outcome::Closed)?;
+    stream.read_exact(&mut preface[..MAGIC_LEN]).await.map_err(|_| LinkOutcome::Closed)?;
     if preface[..MAGIC_LEN] != PREFACE[..MAGIC_LEN] {
-        return Err(Outcome::NotMesh);
+        return Err(LinkOutcome::NotMesh);
     }
-    stream.read_exact(&mut preface[MAGIC_LEN..]).await.map_err(|_| Outcome::Closed)?;
+    stream.read_exact(&mut preface[MAGIC_LEN..]).await.map_err(|_| LinkOutcome::Closed)?;
     if preface != PREFACE {
-        return Err(Outcome::Version);
+        return Err(LinkOutcome::Version);
     }
 
     let mut first = [0; FIRST_MESSAGE_LEN];
-    stream.read_exact(&mut first).await.map_err(|_| Outcome::Closed)?;
-    let checked = noise::check(keys, &first).ok_or(Outcome::WrongKey)?;
+    stream.read_exact(&mut first).await.map_err(|_| LinkOutcome::Closed)?;
+    let checked = noise::check(keys, &first).ok_or(LinkOutcome::WrongKey)?;
     if !recent.record(&first) {
-        return Err(Outcome::Replayed);
+        return Err(LinkOutcome::Replayed);
     }
 
-    let (second, mut session) = checked.respond(&me.encode()).map_err(|_| Outcome::WrongKey)?;
+    let (second, mut session) = checked.respond(&me.encode()).map_err(|_| LinkOutcome::WrongKey)?;
     write(stream, &second).await?;
 
     let third = read(stream, MAX_HELLO + TAG_LEN).await?;
-    let hello = session.opener.open(&third).map_err(|_| Outcome::WrongKey)?;
-    let hello = Hello::decode(&hello).ok_or(Outcome::Malformed)?;
+    let hello = session.opener.open(&third).map_err(|_| LinkOutcome::WrongKey)?;
+    let hello = Hello::decode(&hello).ok_or(LinkOutcome::Malformed)?;
     Ok(Authenticated { session, hello })
 }
 
@@ -82,23 +82,24 @@ pub(super) async fn dial<S: AsyncRead + AsyncWrite + Unpin>(
     stream: &mut S,
     key: &MeshKey,
     check_key: bool,
-) -> Result<Authenticated, Outcome> {
-    let (initiated, first) = noise::initiate(key).map_err(|_| Outcome::WrongKey)?;
+) -> Result<Authenticated, LinkOutcome> {
+    let (initiated, first) = noise::initiate(key).map_err(|_| LinkOutcome::WrongKey)?;
     let opening = [PREFACE.as_slice(), &first].concat();
     let (begin, rest) = opening.split_at(if check_key { MAGIC_LEN } else { 0 });
 
     if check_key {
-        stream.write_all(begin).await.map_err(|_| Outcome::Closed)?;
+        stream.write_all(begin).await.map_err(|_| LinkOutcome::Closed)?;
         if tokio::time::timeout(EARLY_CLOSE_TIMEOUT, stream.read_u8()).await.is_ok() {
-            return Err(Outcome::Closed);
+            return Err(LinkOutcome::Closed);
         }
     }
-    stream.write_all(rest).await.map_err(|_| Outcome::Closed)?;
+    stream.write_all(rest).await.map_err(|_| LinkOutcome::Closed)?;
 
     let second = read(stream, MAX_HELLO + SECOND_MESSAGE_OVERHEAD).await;
-    let second = second.map_err(|why| if check_key && why == Outcome::Closed { Outcome::WrongKey } else { why })?;
-    let (hello, session) = initiated.finish(&second).map_err(|_| Outcome::WrongKey)?;
-    let hello = Hello::decode(&hello).ok_or(Outcome::Malformed)?;
+    let second =
+        second.map_err(|why| if check_key && why == LinkOutcome::Closed { LinkOutcome::WrongKey } else { why })?;
+    let (hello, session) = initiated.finish(&second).map_err(|_| LinkOutcome::WrongKey)?;
+    let hello = Hello::decode(&hello).ok_or(LinkOutcome::Malformed)?;
     Ok(Authenticated { session, hello })
 }
 
@@ -107,37 +108,37 @@ pub(super) async fn send_hello<S: AsyncRead + AsyncWrite + Unpin>(
     stream: &mut S,
     session: &mut Session,
     me: &Hello,
-) -> Result<Verdict, Outcome> {
+) -> Result<LinkVerdict, LinkOutcome> {
     let mut third = Vec::new();
-    session.sealer.seal(&me.encode(), &mut third).map_err(|_| Outcome::Malformed)?;
-    stream.write_all(&third).await.map_err(|_| Outcome::Closed)?;
+    session.sealer.seal(&me.encode(), &mut third).map_err(|_| LinkOutcome::Malformed)?;
+    stream.write_all(&third).await.map_err(|_| LinkOutcome::Closed)?;
 
     let verdict = read(stream, MAX_VERDICT + TAG_LEN).await?;
-    let verdict = session.opener.open(&verdict).map_err(|_| Outcome::WrongKey)?;
-    Verdict::decode(&verdict).ok_or(Outcome::Malformed)
+    let verdict = session.opener.open(&verdict).map_err(|_| LinkOutcome::WrongKey)?;
+    LinkVerdict::decode(&verdict).ok_or(LinkOutcome::Malformed)
 }
 
 /// Encodes and encrypts a verdict.
-pub(super) fn sealed_verdict(session: &mut Session, verdict: Verdict) -> Vec<u8> {
+pub(super) fn sealed_verdict(session: &mut Session, verdict: LinkVerdict) -> Vec<u8> {
     let mut out = Vec::new();
     // Sealing cannot fail for a message this short. If it did, the peer would see a closed connection.
     let _ = session.sealer.seal(&verdict.encode(), &mut out);
     out
 }
 
-async fn read<S: AsyncRead + Unpin>(stream: &mut S, max_len: usize) -> Result<Vec<u8>, Outcome> {
-    let length = usize::from(stream.read_u16().await.map_err(|_| Outcome::Closed)?);
+async fn read<S: AsyncRead + Unpin>(stream: &mut S, max_len: usize) -> Result<Vec<u8>, LinkOutcome> {
+    let length = usize::from(stream.read_u16().await.map_err(|_| LinkOutcome::Closed)?);
     if length > max_len {
-        return Err(Outcome::Malformed);
+        return Err(LinkOutcome::Malformed);
     }
 
     let mut message = vec![0; length];
-    stream.read_exact(&mut message).await.map_err(|_| Outcome::Closed)?;
+    stream.read_exact(&mut message).await.map_err(|_| LinkOutcome::Closed)?;
     Ok(message)
 }
 
-async fn write<S: AsyncWrite + Unpin>(stream: &mut S, message: &[u8]) -> Result<(), Outcome> {
-    let length = u16::try_from(message.len()).map_err(|_| Outcome::Malformed)?;
+async fn write<S: AsyncWrite + Unpin>(stream: &mut S, message: &[u8]) -> Result<(), LinkOutcome> {
+    let length = u16::try_from(message.len()).map_err(|_| LinkOutcome::Malformed)?;
     let framed = [&length.to_be_bytes(), message].concat();
-    stream.write_all(&framed).await.map_err(|_| Outcome::Closed)
+    stream.write_all(&framed).await.map_err(|_| LinkOutcome::Closed)
 }

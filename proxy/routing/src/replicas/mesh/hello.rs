@@ -11,7 +11,7 @@ use router_core::{
     time::Timestamp,
 };
 
-use super::counters::Outcome;
+use super::counters::LinkOutcome;
 
 /// Maximum accepted size of a hello. The current one is under 70 bytes, but later releases may append fields.
 pub(super) const MAX_HELLO: usize = 512;
@@ -77,48 +77,48 @@ impl Hello {
 
     /// Returns the protocol version to use, or the reason why the replicas are incompatible. Both sides get the same
     /// result.
-    pub(super) fn negotiate(&self, other: &Self) -> Result<u16, Outcome> {
+    pub(super) fn negotiate(&self, other: &Self) -> Result<u16, LinkOutcome> {
         if self.node.id == other.node.id {
-            return Err(Outcome::Itself);
+            return Err(LinkOutcome::Itself);
         }
         if self.room_key != other.room_key {
-            return Err(Outcome::RoomKey);
+            return Err(LinkOutcome::RoomKey);
         }
         let advertised = |hello: &Self| (hello.node.address.ip(), hello.node.address.port());
         if advertised(self) == advertised(other) {
-            return Err(Outcome::SameAddress);
+            return Err(LinkOutcome::SameAddress);
         }
 
         let newest = *self.versions.end().min(other.versions.end());
         let oldest = *self.versions.start().max(other.versions.start());
-        if oldest <= newest { Ok(newest) } else { Err(Outcome::Version) }
+        if oldest <= newest { Ok(newest) } else { Err(LinkOutcome::Version) }
     }
 }
 
 /// The acceptor's decision, which is the final handshake message.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Verdict {
+pub(super) enum LinkVerdict {
     /// The connection is accepted as the link between the two replicas.
     Accepted,
     /// The acceptor already has a link to the dialler. The value is that link's tag (connection identifier).
     Duplicate(u64),
     /// The connection is rejected for this reason.
-    Rejected(Outcome),
+    Rejected(LinkOutcome),
 }
 
 /// Maximum accepted size of a verdict.
 pub(super) const MAX_VERDICT: usize = 64;
 
-const REASONS: [(u8, Outcome); 6] = [
-    (2, Outcome::Itself),
-    (3, Outcome::RoomKey),
-    (4, Outcome::Version),
-    (5, Outcome::Full),
-    (6, Outcome::Leaving),
-    (7, Outcome::SameAddress),
+const REASONS: [(u8, LinkOutcome); 6] = [
+    (2, LinkOutcome::Itself),
+    (3, LinkOutcome::RoomKey),
+    (4, LinkOutcome::Version),
+    (5, LinkOutcome::Full),
+    (6, LinkOutcome::Leaving),
+    (7, LinkOutcome::SameAddress),
 ];
 
-impl Verdict {
+impl LinkVerdict {
     pub(super) fn encode(self) -> Vec<u8> {
         match self {
             Self::Accepted => vec![0],
@@ -131,22 +131,22 @@ impl Verdict {
     }
 
     /// Decodes a verdict, or returns `None` if it is truncated. An unknown reason from a later release becomes
-    /// [`Outcome::Malformed`].
+    /// [`LinkOutcome::Malformed`].
     pub(super) fn decode(mut bytes: &[u8]) -> Option<Self> {
         Some(match bytes.try_get_u8().ok()? {
             0 => Self::Accepted,
             1 => Self::Duplicate(bytes.try_get_u64().ok()?),
             code => {
                 let reason = REASONS.iter().find(|(known, _)| *known == code);
-                Self::Rejected(reason.map_or(Outcome::Malformed, |(_, outcome)| *outcome))
+                Self::Rejected(reason.map_or(LinkOutcome::Malformed, |(_, outcome)| *outcome))
             }
         })
     }
 
-    pub(super) fn outcome(self) -> Outcome {
+    pub(super) fn outcome(self) -> LinkOutcome {
         match self {
-            Self::Accepted => Outcome::Linked,
-            Self::Duplicate(_) => Outcome::Duplicate,
+            Self::Accepted => LinkOutcome::Linked,
+            Self::Duplicate(_) => LinkOutcome::Duplicate,
             Self::Rejected(reason) => reason,
         }
     }
@@ -182,12 +182,12 @@ mod tests {
         let mut double = hello(2, 1..=1, 0);
         double.node.address = hello(1, 1..=1, 0).node.address;
         let cases = [
-            (hello(1, 1..=1, 0), double, Err(Outcome::SameAddress)),
+            (hello(1, 1..=1, 0), double, Err(LinkOutcome::SameAddress)),
             (hello(1, 1..=1, 0), hello(2, 1..=1, 0), Ok(1)),
             (hello(1, 2..=3, 0), hello(2, 1..=2, 0), Ok(2)),
-            (hello(1, 3..=4, 0), hello(2, 1..=2, 0), Err(Outcome::Version)),
-            (hello(1, 1..=1, 3), hello(2, 1..=1, 4), Err(Outcome::RoomKey)),
-            (hello(1, 1..=1, 0), hello(1, 1..=1, 0), Err(Outcome::Itself)),
+            (hello(1, 3..=4, 0), hello(2, 1..=2, 0), Err(LinkOutcome::Version)),
+            (hello(1, 1..=1, 3), hello(2, 1..=1, 4), Err(LinkOutcome::RoomKey)),
+            (hello(1, 1..=1, 0), hello(1, 1..=1, 0), Err(LinkOutcome::Itself)),
         ];
         for (a, b, expected) in cases {
             assert_eq!((a.negotiate(&b), b.negotiate(&a)), (expected, expected));
@@ -196,11 +196,11 @@ mod tests {
 
     #[test]
     fn verdicts_round_trip() {
-        let no = REASONS.map(|(_, outcome)| Verdict::Rejected(outcome));
-        for verdict in [Verdict::Accepted, Verdict::Duplicate(77)].into_iter().chain(no) {
-            assert_eq!(Verdict::decode(&verdict.encode()), Some(verdict));
+        let no = REASONS.map(|(_, outcome)| LinkVerdict::Rejected(outcome));
+        for verdict in [LinkVerdict::Accepted, LinkVerdict::Duplicate(77)].into_iter().chain(no) {
+            assert_eq!(LinkVerdict::decode(&verdict.encode()), Some(verdict));
         }
-        assert_eq!(Verdict::decode(&[200]), Some(Verdict::Rejected(Outcome::Malformed)));
-        assert_eq!(Verdict::decode(&[]), None);
+        assert_eq!(LinkVerdict::decode(&[200]), Some(LinkVerdict::Rejected(LinkOutcome::Malformed)));
+        assert_eq!(LinkVerdict::decode(&[]), None);
     }
 }

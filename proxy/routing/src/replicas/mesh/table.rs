@@ -25,7 +25,7 @@ use router_core::cluster::{Node, ReplicaId};
 use tokio::sync::{oneshot, watch};
 
 use super::{
-    counters::{Counters, Outcome, Side},
+    counters::{Counters, LinkOutcome, Side},
     hello::Hello,
     lanes::{LaneBounds, Lanes},
 };
@@ -94,7 +94,7 @@ pub(super) enum Admission {
     Duplicate(u64),
     /// The decision must be retried after the table has changed.
     Wait,
-    Rejected(Outcome),
+    Rejected(LinkOutcome),
 }
 
 impl Table {
@@ -117,13 +117,13 @@ impl Table {
 
     /// Records that a dial to the replica `id` is in progress, until the returned guard is dropped. Fails if there is
     /// already a link or another dial to that replica (rule 1 in the module documentation).
-    pub(super) fn claim(self: &Arc<Self>, id: ReplicaId) -> Result<DialClaim, Outcome> {
+    pub(super) fn claim(self: &Arc<Self>, id: ReplicaId) -> Result<DialClaim, LinkOutcome> {
         let mut inner = self.lock();
         if inner.leaving {
-            return Err(Outcome::Leaving);
+            return Err(LinkOutcome::Leaving);
         }
         if inner.links.contains_key(&id) || !inner.claims.insert(id) {
-            return Err(Outcome::Duplicate);
+            return Err(LinkOutcome::Duplicate);
         }
         Ok(DialClaim { table: Arc::clone(self), id })
     }
@@ -134,14 +134,14 @@ impl Table {
         let mut inner = self.lock();
         let id = other.node.id;
         if inner.leaving {
-            return Admission::Rejected(Outcome::Leaving);
+            return Admission::Rejected(LinkOutcome::Leaving);
         }
 
         match inner.links.get(&id) {
             Some(link) if link.tag != other.lost => return Admission::Duplicate(link.tag),
             Some(_) => {}
             None if inner.claims.contains(&id) && me < id => return Admission::Wait,
-            None if inner.links.len() >= MAX_LINKS => return Admission::Rejected(Outcome::Full),
+            None if inner.links.len() >= MAX_LINKS => return Admission::Rejected(LinkOutcome::Full),
             None => {}
         }
 
@@ -219,13 +219,13 @@ pub(super) struct DialClaim {
 
 impl DialClaim {
     /// Registers the dialled connection as the link, replacing any existing one (rule 4 in the module documentation).
-    pub(super) fn succeed(self, node: Node, version: u16, tag: u64) -> Result<LinkRegistration, Outcome> {
+    pub(super) fn succeed(self, node: Node, version: u16, tag: u64) -> Result<LinkRegistration, LinkOutcome> {
         let mut inner = self.table.lock();
         if inner.leaving {
-            return Err(Outcome::Leaving);
+            return Err(LinkOutcome::Leaving);
         }
         if !inner.links.contains_key(&node.id) && inner.links.len() >= MAX_LINKS {
-            return Err(Outcome::Full);
+            return Err(LinkOutcome::Full);
         }
 
         // Release the claim under the same lock, so that an acceptor always sees either the claim or the link.

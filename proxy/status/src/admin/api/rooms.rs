@@ -16,7 +16,7 @@ use proxy_routing::moves::Cause;
 use router_core::{
     cluster::ReplicaId,
     room::{MAX_RAW_NAME, RoomKey, RoomName},
-    router::{Decision, Outcome, PinView},
+    router::{Decision, PinEffect, PinView},
     shard::{ShardName, ShardState},
     shard_set::ShardSet,
 };
@@ -69,19 +69,19 @@ pub(in crate::admin) async fn put(
     let to = after.by_name(shard.as_str()).ok_or_else(|| room.not_pinned())?.id;
 
     let (tunnels_closing, from) = match outcome {
-        Outcome::Moved { from } => (
+        PinEffect::Moved { from } => (
             state.routing.moves.record(Some(room.key), from, to, Cause::Operator),
             after.name(from).map(ShardName::to_string),
         ),
-        Outcome::Found | Outcome::Made => {
+        PinEffect::Found | PinEffect::Made => {
             state.routing.metrics.decided(Decision { shard: to, outcome });
             (state.routing.tunnels.close_room(room.key, Some(to)), None)
         }
     };
     let outcome = match outcome {
-        Outcome::Found => PinOutcome::Unchanged,
-        Outcome::Made => PinOutcome::Made,
-        Outcome::Moved { .. } => PinOutcome::Moved,
+        PinEffect::Found => PinOutcome::Unchanged,
+        PinEffect::Made => PinOutcome::Made,
+        PinEffect::Moved { .. } => PinOutcome::Moved,
     };
 
     tracing::info!(room = %room.key, %shard, outcome = outcome.as_str(), tunnels_closing, "an operator pinned a room");

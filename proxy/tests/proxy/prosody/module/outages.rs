@@ -15,7 +15,7 @@ const CAST: [(&str, &str); 4] = [("ann", MODERATOR), ("bob", PARTICIPANT), ("cat
 const SESSION_TIMEOUT: u32 = 60;
 
 #[derive(Clone, Copy, Debug)]
-enum Failure {
+enum Outage {
     /// A proxy that is killed or stopped closes its sockets, and one whose machine vanishes leaves them open.
     OnlyProxy {
         exit: Exit,
@@ -30,7 +30,7 @@ enum Failure {
     Shard,
 }
 
-impl Failure {
+impl Outage {
     fn random(random: &mut StdRng) -> Self {
         let exit = *[Exit::ClosedSocket, Exit::Silence].choose(random).unwrap();
         let hits_host = random.random();
@@ -95,24 +95,24 @@ impl<'a> Run<'a> {
         Self { shard, stage, refusal, browsers, trace }
     }
 
-    async fn fail(&mut self, failure: Failure) {
+    async fn fail(&mut self, failure: Outage) {
         self.trace.push(format!("{failure:?}"));
 
         match failure {
-            Failure::OnlyProxy { exit, seconds } => self.lose_only_proxy(exit, seconds).await,
-            Failure::OneReplica { exit, hits } => {
+            Outage::OnlyProxy { exit, seconds } => self.lose_only_proxy(exit, seconds).await,
+            Outage::OneReplica { exit, hits } => {
                 self.cut(exit, hits).await;
                 self.stage.lose_replica(self.shard).await;
                 for page in self.browsers.iter_mut().filter_map(|browser| browser.page.as_mut()) {
                     page.catch_up().await;
                 }
             }
-            Failure::Jicofo | Failure::Bridges => {
-                let command = if matches!(failure, Failure::Jicofo) { "stop" } else { "lose-bridges" };
+            Outage::Jicofo | Outage::Bridges => {
+                let command = if matches!(failure, Outage::Jicofo) { "stop" } else { "lose-bridges" };
                 self.stage.admin.tell_jicofo(command).await;
                 self.cut(Exit::FailedCall, [true; 4]).await;
             }
-            Failure::Shard => self.restore_from_record().await,
+            Outage::Shard => self.restore_from_record().await,
         }
 
         let occupants = self.stage.describe().await;
@@ -291,7 +291,7 @@ fn random_sequences_after_a_failure_admit_exactly_those_who_were_inside() {
 
         for round in 0..4 {
             let mut run = Run::start(&shard, &format!("room{round}"), random, trace).await;
-            run.fail(Failure::random(random)).await;
+            run.fail(Outage::random(random)).await;
             assert_eq!(run.stage.attempt("stranger").await, run.refusal);
 
             for _ in 0..24 {

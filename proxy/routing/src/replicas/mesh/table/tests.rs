@@ -157,12 +157,12 @@ fn new_links_are_rejected_when_full_or_leaving() {
         assert!(matches!(table.admit(ReplicaId(1), &hello(id, 0), 1, id), Admission::Link(_)));
     }
     assert_eq!(table.counters.links(), max);
-    assert!(matches!(table.admit(ReplicaId(1), &hello(999, 0), 1, 1), Admission::Rejected(Outcome::Full)));
-    assert_eq!(table.claim(ReplicaId(999)).unwrap().succeed(node(999), 1, 1).unwrap_err(), Outcome::Full);
+    assert!(matches!(table.admit(ReplicaId(1), &hello(999, 0), 1, 1), Admission::Rejected(LinkOutcome::Full)));
+    assert_eq!(table.claim(ReplicaId(999)).unwrap().succeed(node(999), 1, 1).unwrap_err(), LinkOutcome::Full);
     assert!(table.lock().claims.is_empty());
     let claim = table.claim(ReplicaId(999)).unwrap();
     table.leave();
-    assert!(matches!(table.admit(ReplicaId(1), &hello(2, 2), 1, 1), Admission::Rejected(Outcome::Leaving)));
-    assert_eq!(claim.succeed(node(999), 1, 1).unwrap_err(), Outcome::Leaving);
-    assert_eq!(table.claim(ReplicaId(2)).unwrap_err(), Outcome::Leaving);
+    assert!(matches!(table.admit(ReplicaId(1), &hello(2, 2), 1, 1), Admission::Rejected(LinkOutcome::Leaving)));
+    assert_eq!(claim.succeed(node(999), 1, 1).unwrap_err(), LinkOutcome::Leaving);
+    assert_eq!(table.claim(ReplicaId(2)).unwrap_err(), LinkOutcome::Leaving);
 }
