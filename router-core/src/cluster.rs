@@ -101,13 +101,13 @@ pub enum Input {
     },
     /// A request needs a shard for a room that is unknown or whose shard is lost. Exactly one [`Output::Answer`] with
     /// the same ticket follows.
-    Wanted {
+    RoomRequest {
         /// The room.
         key: RoomKey,
         /// ID chosen by the caller to match the result to the request.
         ticket: u64,
         /// The request's placement preference, used if the room is new.
-        wish: Option<Preference>,
+        preference: Option<Preference>,
     },
     /// Peer addresses found by discovery. Pass this only once the list is complete: a joining replica waits for it.
     Peers(Vec<SocketAddr>),
@@ -116,7 +116,7 @@ pub enum Input {
     /// place rooms independently of the replicas that are serving.
     Refused(bool),
     /// An operator set a shard override on this replica: [`ShardInput::Operator`] or [`ShardInput::OperatorWeight`].
-    Ordered(ShardInput),
+    Override(ShardInput),
     /// An operator pinned or moved a room, or removed its pin, on this replica. The local table is already updated.
     Changed {
         /// The room.
@@ -130,7 +130,7 @@ pub enum Input {
         shard: ShardName,
     },
     /// A shard failed one of this replica's health checks and may soon be marked down.
-    Doubted(ShardName),
+    CheckFailed(ShardName),
     /// Pins learned from a source other than a replica. Each is merged into the table, where the higher-ranked pin
     /// wins, and the winning pins are broadcast.
     Learned(Vec<(RoomKey, Pin)>),
@@ -162,7 +162,7 @@ pub enum Output {
     Dial(SocketAddr),
     /// Complete a request that is waiting for its room's shard.
     Answer {
-        /// The ticket from [`Input::Wanted`].
+        /// The ticket from [`Input::RoomRequest`].
         ticket: u64,
         /// The room's shard, or the reason why the room cannot be placed.
         result: Result<Decision, Refusal>,
@@ -355,17 +355,17 @@ impl Cluster {
             Input::LinkUp(node) => self.link_up(node, now),
             Input::LinkDown(id) => self.link_down(id, now),
             Input::Received { from, message } => self.on_message(from, message, now),
-            Input::Wanted { key, ticket, wish: preference } => self.on_room_request(key, ticket, preference, now),
+            Input::RoomRequest { key, ticket, preference } => self.on_room_request(key, ticket, preference, now),
             Input::Peers(addresses) => {
                 // The list may or may not include this replica's own address.
                 let others = addresses.iter().filter(|address| **address != self.me.address).count();
                 self.join.set_expected(others + 1, now);
             }
             Input::Refused(refused) => self.join.set_refused(refused),
-            Input::Ordered(input) => self.on_local_override(input, now),
+            Input::Override(input) => self.on_local_override(input, now),
             Input::Changed { key } => self.on_local_change(key, now),
             Input::PageLoaded { key, shard } => self.page_loaded(key, &shard),
-            Input::Doubted(shard) => self.broadcast_failure_report(shard),
+            Input::CheckFailed(shard) => self.broadcast_failure_report(shard),
             Input::Learned(pins) => self.merge_external(pins, now),
             Input::Tunnels(tunnels) => self.gossip.set_tunnel_counts(tunnels),
             Input::BulkDrained(id) => self.bulk_drained(id, now),
@@ -416,7 +416,7 @@ impl Cluster {
 
     /// Returns the counts of operations in progress, for tests and metrics. All are zero in an idle cluster.
     #[must_use]
-    pub fn under_way(&self) -> InProgress {
+    pub fn in_progress(&self) -> InProgress {
         let (claims, questions) = self.claims.counts();
         InProgress { claims, questions, contests: self.conflicts.count() }
     }

@@ -19,7 +19,7 @@ const ORDERED: u64 = AUTOMATIC + 1;
 ///
 /// The low 24 bits record whether the decision was automatic or ordered by an operator. That information is kept in
 /// this ID because all releases store and forward the ID unchanged. Earlier releases fill these bits with random
-/// values, and their decisions count as an operator's orders.
+/// values, and their decisions count as an operator's.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(transparent)]
 pub struct DeciderId(pub u64);

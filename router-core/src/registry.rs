@@ -57,7 +57,7 @@ pub struct Registry {
     entries: BTreeMap<ShardName, ShardRecord>,
     /// Names of removed shards. At most [`MAX_SHARD_NAMES`].
     removed: BTreeSet<ShardName>,
-    orders: Overrides,
+    overrides: Overrides,
     /// Health votes by shard name, including shards unknown to this replica. At most [`MAX_SHARD_NAMES`].
     votes: BTreeMap<ShardName, Votes>,
     /// Number of replicas that could vote, as far as this replica knows.
@@ -88,7 +88,7 @@ impl Registry {
             names: Names::default(),
             entries: BTreeMap::new(),
             removed: BTreeSet::new(),
-            orders: Overrides::default(),
+            overrides: Overrides::default(),
             votes: BTreeMap::new(),
             replicas: 1,
             replica: ReplicaId(0),
@@ -184,10 +184,10 @@ impl Registry {
     }
 
     fn apply_override(&mut self, shard: ShardName, change: Change, now: Timestamp, events: &mut Vec<ShardEvent>) {
-        let known = self.names.id(&shard).is_some() || self.orders.get(&shard).is_some();
+        let known = self.names.id(&shard).is_some() || self.overrides.get(&shard).is_some();
         if known {
-            self.orders.set_local(shard, change, now, self.replica);
-            self.orders.trim(|name| self.entries.contains_key(name));
+            self.overrides.set_local(shard, change, now, self.replica);
+            self.overrides.trim(|name| self.entries.contains_key(name));
         } else if !matches!(change, Change::State(None) | Change::Weight(None)) {
             let why = "no shard has this name".into();
             events.push(ShardEvent::Refused { shard, why });
@@ -196,20 +196,20 @@ impl Registry {
 
     /// Applies an override from another replica or a snapshot, unless a newer one is known. The shard does not have to
     /// be discovered yet.
-    pub fn order(&mut self, order: ShardOverride, now: Timestamp) -> Vec<ShardEvent> {
-        self.order_all([order], now)
+    pub fn merge_override(&mut self, shard_override: ShardOverride, now: Timestamp) -> Vec<ShardEvent> {
+        self.merge_overrides([shard_override], now)
     }
 
-    /// Like [`Self::order`] for each override, but rebuilds the view at most once.
-    pub(crate) fn order_all(
+    /// Like [`Self::merge_override`] for each override, but rebuilds the view at most once.
+    pub(crate) fn merge_overrides(
         &mut self,
-        orders: impl IntoIterator<Item = ShardOverride>,
+        overrides: impl IntoIterator<Item = ShardOverride>,
         now: Timestamp,
     ) -> Vec<ShardEvent> {
         let mut changed = false;
-        for order in orders {
-            changed |= self.orders.merge(order);
-            self.orders.trim(|name| self.entries.contains_key(name));
+        for shard_override in overrides {
+            changed |= self.overrides.merge(shard_override);
+            self.overrides.trim(|name| self.entries.contains_key(name));
         }
 
         let mut events = Vec::new();
@@ -221,13 +221,13 @@ impl Registry {
 
     /// Returns the latest override of every shard that has one.
     #[must_use]
-    pub fn orders(&self) -> Vec<ShardOverride> {
-        self.orders.all()
+    pub fn overrides(&self) -> Vec<ShardOverride> {
+        self.overrides.all()
     }
 
     /// Returns the overrides that other replicas need.
-    pub(crate) fn orders_to_share(&self, now: Timestamp) -> Vec<ShardOverride> {
-        self.orders.to_share(|name| self.entries.contains_key(name), now)
+    pub(crate) fn overrides_to_share(&self, now: Timestamp) -> Vec<ShardOverride> {
+        self.overrides.to_share(|name| self.entries.contains_key(name), now)
     }
 
     /// Updates derived state after an input, and publishes the new view.
@@ -253,7 +253,7 @@ impl Registry {
 
     /// Computes a shard's effective state from all sources.
     fn effective_shard(&self, name: &ShardName, entry: &ShardRecord) -> Shard {
-        entry.view(self.orders.get(name), self.votes.get(name).copied())
+        entry.view(self.overrides.get(name), self.votes.get(name).copied())
     }
 
     /// Rebuilds the view if anything changed, and appends an event for each difference.

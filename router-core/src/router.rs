@@ -292,7 +292,7 @@ impl Router {
     /// Returns the releases that apply to a request for this room if the request does not select a release.
     #[must_use]
     pub fn usual_releases(&self, name: &RoomName) -> Releases {
-        Releases { asked: None, tenant: self.rules.load().tenants.get(name.tenant()).cloned() }
+        Releases { requested: None, tenant: self.rules.load().tenants.get(name.tenant()).cloned() }
     }
 
     /// Returns the preference that a new decision did not satisfy. Returns `None` if the room was already pinned.
@@ -338,7 +338,7 @@ impl Router {
 
     /// Like [`Self::route`], but does not refresh the pin.
     #[must_use]
-    pub fn look(&self, key: RoomKey, now: Timestamp) -> Route {
+    pub fn peek(&self, key: RoomKey, now: Timestamp) -> Route {
         self.find(key, now, |_| {})
     }
 
@@ -374,7 +374,7 @@ impl Router {
         now: Timestamp,
         preference: impl FnOnce() -> Option<Preference>,
     ) -> Option<ShardId> {
-        match self.look(key, now) {
+        match self.peek(key, now) {
             Route::Pinned(shard) | Route::Awaited(shard) => Some(shard),
             Route::Unknown => self.place(key, &self.set.load(), &[], preference().as_ref()),
             Route::Lost(_) => self.place(key, self.set.load().for_failover(), &[], preference().as_ref()),

@@ -52,7 +52,7 @@ pub struct Shard {
     /// 25600.
     pub weight: u32,
     /// An operator's override of the configured weight, if any.
-    pub ordered_weight: Option<u16>,
+    pub override_weight: Option<u16>,
     /// The effective state, which is the strictest of the states from all sources.
     pub state: ShardState,
     /// The state set by the discovery source.

@@ -52,7 +52,7 @@ impl Default for Viewers {
 
 impl Viewers {
     /// Broadcasts a message to all current viewers, if any. The message must be JSON without line breaks.
-    pub fn tell(&self, message: String) {
+    pub fn broadcast(&self, message: String) {
         let _ = self.messages.send(message.into());
     }
 
@@ -73,7 +73,7 @@ impl Viewers {
     pub fn end(&self) {
         self.ended.store(true, Relaxed);
         // An empty message wakes the waiting streams.
-        self.tell(String::new());
+        self.broadcast(String::new());
     }
 
     /// Builds the response to `GET /v1/stream`, or returns `None` if [`MAX_VIEWERS`] streams are already open.
@@ -144,13 +144,13 @@ mod tests {
     async fn stream_sends_snapshot_then_updates_until_it_ends() {
         let viewers = Viewers::default();
         let mut stream = open_stream(&viewers);
-        viewers.tell("before".into());
+        viewers.broadcast("before".into());
         assert_eq!(stream.next().await.as_deref(), Some("data: whole\n\n"));
-        viewers.tell("after".into());
+        viewers.broadcast("after".into());
         assert_eq!(stream.next().await.as_deref(), Some("data: after\n\n"));
         assert_eq!(viewers.count(), 1);
         // A viewer that lags gets a new snapshot.
-        (0..=MAX_QUEUED_MESSAGES).for_each(|n| viewers.tell(n.to_string()));
+        (0..=MAX_QUEUED_MESSAGES).for_each(|n| viewers.broadcast(n.to_string()));
         assert_eq!(stream.next().await.as_deref(), Some("data: whole\n\n"));
         viewers.end();
         assert_eq!(stream.next().await, None);

@@ -58,7 +58,7 @@ pub(super) async fn wait_for_shard(
 /// Waits until the room has a shard, for up to [`RESTART_TIMEOUT`] after `started`. This is for a client that resumes
 /// its session, because it reloads after three refusals although its call may still work.
 pub(super) async fn wait_for_restart(routing: &Routing, room: RoomKey, started: std::time::Instant) {
-    let has_shard = || match routing.router.look(room, routing.clock.now()) {
+    let has_shard = || match routing.router.peek(room, routing.clock.now()) {
         Route::Pinned(_) => true,
         Route::Awaited(_) => false,
         Route::Lost(_) | Route::Unknown => routing.router.any(0, None).is_some(),
@@ -80,7 +80,7 @@ fn is_contested(routing: &Routing, request: &RequestTarget) -> bool {
 /// the grace period.
 fn is_recovering(routing: &Routing, request: &RequestTarget) -> bool {
     let now = routing.clock.now();
-    let Some(Route::Awaited(shard)) = room_of(routing, request).map(|room| routing.router.look(room, now)) else {
+    let Some(Route::Awaited(shard)) = room_of(routing, request).map(|room| routing.router.peek(room, now)) else {
         return false;
     };
 

@@ -146,7 +146,7 @@ impl Modules {
     /// Returns whether a room that has left its shard will have exactly the rules with this ID, wherever it is placed.
     pub(crate) fn keeps_rules(&self, room: RoomKey, rules: &str) -> bool {
         let shards = self.routing.router.shards();
-        let destinations: Vec<_> = match self.routing.router.look(room, self.routing.clock.now()) {
+        let destinations: Vec<_> = match self.routing.router.peek(room, self.routing.clock.now()) {
             Route::Pinned(shard) if self.routing.decider.is_local() => {
                 shards.name(shard).cloned().into_iter().collect()
             }
@@ -301,7 +301,7 @@ impl Modules {
     fn sweep(&self) {
         let Routing { router, clock, decider, .. } = &*self.routing;
         let is_unreported = |room| {
-            let Route::Pinned(shard) = router.look(room, clock.now()) else { return false };
+            let Route::Pinned(shard) = router.peek(room, clock.now()) else { return false };
             let status = router.shards().name(shard).and_then(|name| self.status(name));
             decider.is_local() && status.is_some_and(Status::is_unusable)
         };

@@ -81,15 +81,15 @@ impl XmppSession {
         })
     }
 
-    fn verdict(&self, room: RoomKey) -> MoveAction<'_> {
-        self.verdict_from(self.observer.as_deref(), |rules| self.meetings.modules.keeps_rules(room, rules))
+    fn move_action(&self, room: RoomKey) -> MoveAction<'_> {
+        self.decide_move_action(self.observer.as_deref(), |rules| self.meetings.modules.keeps_rules(room, rules))
     }
 
     /// Decides for both a move and a prediction.
-    fn verdict_from<'a>(&self, observer: Option<&'a Observer>, is_kept: impl Fn(&str) -> bool) -> MoveAction<'a> {
+    fn decide_move_action<'a>(&self, observer: Option<&'a Observer>, is_kept: impl Fn(&str) -> bool) -> MoveAction<'a> {
         let policy = self.meetings.check.rejoin();
         if let Some(observer) = observer {
-            return self.participant.verdict(observer, &policy, is_kept);
+            return self.participant.move_action(observer, &policy, is_kept);
         }
 
         MoveAction::Reload(match (policy.is_enabled(), policy.may_ask_later()) {
@@ -200,8 +200,8 @@ impl XmppHooks for XmppSession {
             modules.freeze(room, name);
         }
 
-        let verdict = self.verdict(room);
-        match verdict {
+        let action = self.move_action(room);
+        match action {
             MoveAction::Rejoin(_) => {
                 tracing::debug!(%room, "asking the client of a moved room to rejoin");
                 routing.metrics.rejoin_requests.inc();
@@ -216,8 +216,8 @@ impl XmppHooks for XmppSession {
         }
 
         let lost = LostSession {
-            rejoin_frames: frame(verdict),
-            is_leaving: matches!(verdict, MoveAction::Leave(..)),
+            rejoin_frames: frame(action),
+            is_leaving: matches!(action, MoveAction::Leave(..)),
             client_at_boundary: self.client_frames.at_boundary(),
         };
         self.observer = None;

@@ -37,7 +37,7 @@ pub struct Failing {
     pub subject: Subject,
     /// The bridge's name, if the subject is media.
     pub bridge: Option<String>,
-    pub verdict: FailureSummary,
+    pub summary: FailureSummary,
     /// Whether nobody can meet on the shard because of it.
     pub is_outage: bool,
 }
@@ -73,23 +73,23 @@ impl Account {
     }
 
     /// Ends the series of failures that have a known explanation, so that they are not reported later either.
-    pub fn excuse(&mut self, is_explained: impl Fn(Subject, JoinFailure) -> bool) {
+    pub fn remove_explained(&mut self, is_explained: impl Fn(Subject, JoinFailure) -> bool) {
         for (subject, tally) in &mut self.subjects {
-            tally.excuse(|failure| is_explained(*subject, failure));
+            tally.remove_explained(|failure| is_explained(*subject, failure));
         }
     }
 
     pub fn failing(&self, now: Timestamp) -> Vec<Failing> {
         let works = |watch: &BridgeWatch| {
             let recent = watch.tally.recent(now);
-            recent.attempts > recent.failures && watch.tally.verdict(now).is_none()
+            recent.attempts > recent.failures && watch.tally.summary(now).is_none()
         };
         let has_working_bridge = self.bridges.values().any(works);
 
         let failing = self.tallies().filter_map(|(subject, bridge, tally)| {
-            let verdict = tally.verdict(now)?;
+            let summary = tally.summary(now)?;
             let is_outage = tally.is_outage(subject, now) && !(bridge.is_some() && has_working_bridge);
-            Some(Failing { subject, bridge: bridge.cloned(), verdict, is_outage })
+            Some(Failing { subject, bridge: bridge.cloned(), summary, is_outage })
         });
         failing.collect()
     }

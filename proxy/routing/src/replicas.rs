@@ -58,7 +58,7 @@ enum Command {
     PlaceRoom { key: RoomKey, preference: Option<Preference>, reply: oneshot::Sender<Result<Decision, Refusal>> },
     /// Applies an operator's override of a shard's state. Acknowledged once the shard registry has applied the
     /// override.
-    Override { order: ShardInput, ack: oneshot::Sender<()> },
+    Override { input: ShardInput, ack: oneshot::Sender<()> },
     /// Replicates a pin that an operator has changed.
     Changed(RoomKey),
     /// Records that `shard` served the page of a room that has no pin.
@@ -204,9 +204,9 @@ impl ClusterHandle {
 
     /// Applies an operator's override of a shard's state and replicates it. Returns false if this replica has left the
     /// cluster.
-    pub(crate) async fn order(&self, input: ShardInput) -> bool {
+    pub(crate) async fn apply_override(&self, input: ShardInput) -> bool {
         let (ack, reply) = oneshot::channel();
-        self.send(Command::Override { order: input, ack }).await.is_ok() && reply.await.is_ok()
+        self.send(Command::Override { input, ack }).await.is_ok() && reply.await.is_ok()
     }
 
     /// Replicates a pin that an operator has changed.

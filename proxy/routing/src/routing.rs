@@ -269,7 +269,7 @@ impl Routing {
 
     /// Returns the placement preference for a room that has no shard yet.
     fn preference(&self, key: RoomKey, name: &RoomName, releases: &Releases) -> Option<Preference> {
-        let preference = self.router.wish(key, name, releases, self.clock.now());
+        let preference = self.router.preference_for_room(key, name, releases, self.clock.now());
 
         match self.shard_of_jid_spelling(name) {
             None => preference,
@@ -360,13 +360,13 @@ impl Routing {
         preference: impl Fn() -> Option<Preference>,
     ) -> Result<(ShardId, PinOutcome), Refusal> {
         if !self.decider.is_local()
-            && let Reply::QueryResult(answer) = Box::pin(self.decider.query(Query::Look(key), preference())).await
+            && let Reply::QueryResult(answer) = Box::pin(self.decider.query(Query::Preview(key), preference())).await
         {
             return Ok((self.shard_id(&answer?)?, PinOutcome::Previewed));
         }
 
         let now = self.clock.now();
-        let shard = match self.router.look(key, now) {
+        let shard = match self.router.peek(key, now) {
             Route::Pinned(shard) => shard,
             Route::Unknown => self.router.preview(key, now, preference).ok_or(Refusal::NoShard)?,
             Route::Lost(_) | Route::Awaited(_) => return Box::pin(self.resolve_and_pin(key, preference)).await,
@@ -378,7 +378,7 @@ impl Routing {
     pub async fn handle_query(&self, query: Query, preference: Option<Preference>) -> QueryResult {
         let shard = match query {
             Query::Pin(key) => self.resolve_and_pin(key, || preference.clone()).await?.0,
-            Query::Look(key) => self.preview(key, || preference.clone()).await?.0,
+            Query::Preview(key) => self.preview(key, || preference.clone()).await?.0,
         };
         self.router.shards().name(shard).cloned().ok_or(Refusal::NoShard)
     }

@@ -126,7 +126,7 @@ fn initialise(options: &Init, out: &mut impl Write, err: &mut impl Write) -> Res
 fn inspect(options: &Init) -> Result<Site, InitError> {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
     let runtime = runtime.map_err(|error| InitError::Shards(format!("cannot inspect the shards: {error}")))?;
-    runtime.block_on(inquiry::ask(options))
+    runtime.block_on(inquiry::inspect_site(options))
 }
 
 /// Refuses a shard on this machine that has a port on which the proxy would listen.

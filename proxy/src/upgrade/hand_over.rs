@@ -168,7 +168,7 @@ impl HandOver {
     }
 
     async fn send_overrides(&self, stream: &mut UnixStream) -> io::Result<()> {
-        wire::send(stream, &Message::Orders(self.shared.routing.router.orders())).await
+        wire::send(stream, &Message::Orders(self.shared.routing.router.overrides())).await
     }
 
     async fn send_sections(&self, stream: &mut UnixStream, owners: &[&dyn Owner]) -> io::Result<()> {

@@ -57,13 +57,13 @@ pub(super) async fn serve_old(stream: UnixStream, pid: i32, shared: Arc<ProxySta
                 Ok(Frame::Message(Message::Held(rooms))) => {
                     older.apply_report(process, rooms, &shared.routing.router, shared.routing.clock.now());
                 }
-                Ok(Frame::Message(Message::Ask { ticket, question, wish })) => {
+                Ok(Frame::Message(Message::Ask { ticket, question, preference })) => {
                     let permit = Arc::clone(&permits).acquire_owned().await;
                     let shared = Arc::clone(&shared);
                     let replies = replies.clone();
                     tokio::spawn(async move {
                         let _permit = permit;
-                        let answer = shared.routing.handle_query(question, wish).await;
+                        let answer = shared.routing.handle_query(question, preference).await;
                         let _ = replies.send(Message::Answer { ticket, answer });
                     });
                 }
@@ -103,7 +103,7 @@ async fn write(
     loop {
         let message = tokio::select! {
             Some(answer) = replies.recv() => answer,
-            Some(order) = to_close.recv() => order.into(),
+            Some(request) = to_close.recv() => request.into(),
             else => return,
         };
         if wire::send(&mut to, &message).await.is_err() {
@@ -143,11 +143,11 @@ pub(crate) async fn follow_new(stream: UnixStream, shared: &ProxyState) -> io::R
 
     let result = loop {
         tokio::select! {
-            Some((question, wish, answer)) = query_rx.recv() => {
+            Some((question, preference, answer)) = query_rx.recv() => {
                 tickets += 1;
                 waiting.retain(|_, answer| !answer.is_closed());
                 waiting.insert(tickets, answer);
-                if let Err(error) = wire::send(&mut to, &Message::Ask { ticket: tickets, question, wish }).await {
+                if let Err(error) = wire::send(&mut to, &Message::Ask { ticket: tickets, question, preference }).await {
                     break Err(error);
                 }
             }
@@ -198,7 +198,7 @@ pub(crate) async fn follow_new(stream: UnixStream, shared: &ProxyState) -> io::R
 /// Closes a room's tunnels to `shards`. The local pin is updated first, so that the tunnels can tell their clients whether
 /// the room has moved.
 async fn close_room(routing: Arc<Routing>, key: RoomKey, shards: Vec<ShardName>) {
-    if let Reply::QueryResult(Ok(current)) = routing.decider.query(Query::Look(key), None).await {
+    if let Reply::QueryResult(Ok(current)) = routing.decider.query(Query::Preview(key), None).await {
         // Pinning fails if this process does not know the room's new shard. The clients then learn of the move when
         // they try to resume.
         let _ = routing.router.pin(key, &current, routing.clock.now());

@@ -187,7 +187,7 @@ impl Predecessor {
                     taken += result.restored;
                     refused += result.refused;
                 }
-                Frame::Message(Message::Orders(orders)) => _ = router.order_all(orders, clock.now()),
+                Frame::Message(Message::Orders(overrides)) => _ = router.merge_overrides(overrides, clock.now()),
                 Frame::Section { name, bytes } => self.sections.append(&name, &bytes),
                 Frame::Message(message) if is_last(&message) => break,
                 Frame::Message(Message::No(why)) => return Err(TakeoverError::Refused(why)),

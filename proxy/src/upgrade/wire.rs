@@ -114,8 +114,8 @@ pub(crate) enum Message {
         ticket: u64,
         question: Query,
         /// The request's shard preference.
-        #[serde(default, skip_serializing_if = "Option::is_none")]
-        wish: Option<Preference>,
+        #[serde(rename = "wish", default, skip_serializing_if = "Option::is_none")]
+        preference: Option<Preference>,
     },
     /// Response to an `Ask`.
     Answer { ticket: u64, answer: QueryResult },
@@ -132,8 +132,8 @@ pub(crate) enum Message {
 }
 
 impl From<RemoteClose> for Message {
-    fn from(order: RemoteClose) -> Self {
-        match order {
+    fn from(request: RemoteClose) -> Self {
+        match request {
             RemoteClose::Room { key, shards } => Self::CloseRoom { key, shards },
             RemoteClose::Shard(shard) => Self::CloseShard(shard),
         }

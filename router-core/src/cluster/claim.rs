@@ -288,7 +288,7 @@ impl Cluster {
 
                 let preference = pending.options.preference.clone();
                 self.claims.set_timer(key, until);
-                self.send_urgent(replica, Message::Claim { id, key, relayed, wish: preference });
+                self.send_urgent(replica, Message::Claim { id, key, relayed, preference });
             }
             _ if joining => pending.step_deadline = pending.deadline,
             _ => self.decide(key, now),

@@ -76,7 +76,7 @@ impl Cluster {
                 self.apply_member_effects(effects, now);
             }
             Message::Status(status) => self.on_status(from, status, now),
-            Message::Claim { id, key, relayed, wish: preference, .. } => {
+            Message::Claim { id, key, relayed, preference, .. } => {
                 self.on_claim(from, id, key, ClaimOptions { relayed, preference }, now);
             }
             Message::Granted { id, pin } => self.on_granted(from, id, pin, now),
@@ -107,9 +107,9 @@ impl Cluster {
                     self.advance_join(now);
                 }
             }
-            Message::Weights(overrides) => self.apply_overrides(overrides, now),
-            Message::Page { key, shard } => self.router.page_elsewhere(key, &shard, now),
-            Message::Doubt(shard) => {
+            Message::Overrides(overrides) => self.apply_overrides(overrides, now),
+            Message::Page { key, shard } => self.router.page_loaded_by_peer(key, &shard, now),
+            Message::FailureReport(shard) => {
                 self.out.extend(self.router.shards().by_name(shard.as_str()).map(|shard| Output::Probe(shard.id)));
             }
             Message::Goodbye => {

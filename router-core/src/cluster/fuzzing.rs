@@ -83,7 +83,7 @@ pub fn conversation(data: &[u8]) {
             2 => Input::LinkUp(node(2 + (kind & 1))),
             3 => {
                 let key = RoomKey(u128::from(bytes.first().copied().unwrap_or_default()));
-                Input::Wanted { key, ticket, wish: None }
+                Input::RoomRequest { key, ticket, preference: None }
             }
             4 => Input::BulkDrained(from),
             _ => match Message::decode(bytes) {
@@ -104,7 +104,7 @@ pub fn conversation(data: &[u8]) {
         now = now + Duration::from_millis(100);
         cluster.handle(Input::Tick, now);
     }
-    let waiting = cluster.under_way();
+    let waiting = cluster.in_progress();
     assert_eq!(waiting.claims, 0, "every request must get a response: {waiting:?}");
 }
 
@@ -194,16 +194,16 @@ pub(crate) mod seeds {
             is_continued: false,
             state: ReplicaState::Ready,
             shards: vec![ShardReport { shard: name(1), down: true, tunnels: 3 }],
-            orders: vec![shard_override(Some(ShardState::Draining)), shard_override(None)],
+            overrides: vec![shard_override(Some(ShardState::Draining)), shard_override(None)],
         };
         let label = |text| Some(Label::new(text).expect("valid label"));
         let preference =
             Preference { shard: Some(name(2)), release: label("r42"), or_release: label("r41"), region: label("eu-1") };
         vec![
             Message::Status(status),
-            Message::Claim { id: 1, key, relayed: true, wish: None },
-            Message::Claim { id: 2, key, relayed: false, wish: None },
-            Message::Claim { id: 3, key, relayed: false, wish: Some(preference) },
+            Message::Claim { id: 1, key, relayed: true, preference: None },
+            Message::Claim { id: 2, key, relayed: false, preference: None },
+            Message::Claim { id: 3, key, relayed: false, preference: Some(preference) },
             Message::Granted { id: 1, pin: pin(1) },
             Message::Refused { id: 1, why: ClaimRefusal::Awaited },
             Message::Propose { id: 1, key, pin: pin(1) },
@@ -219,8 +219,8 @@ pub(crate) mod seeds {
             Message::SnapshotRequest,
             Message::SnapshotEnd { pins: 2 },
             Message::Page { key, shard: name(1) },
-            Message::Doubt(name(1)),
-            Message::Weights(vec![
+            Message::FailureReport(name(1)),
+            Message::Overrides(vec![
                 ShardOverride { weight: Some(50), ..shard_override(None) },
                 shard_override(Some(ShardState::Down)),
             ]),

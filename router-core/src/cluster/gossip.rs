@@ -107,7 +107,7 @@ impl Cluster {
     /// Asks the other replicas to check a shard's health immediately. Replicas without participants on the shard would
     /// otherwise vote seconds later, and marking it down needs a majority.
     pub(super) fn broadcast_failure_report(&mut self, shard: ShardName) {
-        self.broadcast(Lane::Urgent, &Message::Doubt(shard));
+        self.broadcast(Lane::Urgent, &Message::FailureReport(shard));
     }
 
     /// Merges pins received from another replica.
@@ -195,7 +195,7 @@ impl Cluster {
 
     /// Handles a status message from another replica.
     pub(super) fn on_status(&mut self, from: ReplicaId, status: Status, now: Timestamp) {
-        let Status { is_continued, state, shards, orders } = status;
+        let Status { is_continued, state, shards, overrides } = status;
         let mut parts = self.gossip.partial_reports.remove(&from).unwrap_or_default();
         parts.extend(shards.into_iter().map(|report| (report.shard.clone(), report)));
         if is_continued && parts.len() <= MAX_SHARD_NAMES {
@@ -207,7 +207,7 @@ impl Cluster {
         self.track_calls(from, &shards, now);
         self.gossip.reports.insert(from, shards);
 
-        self.apply_overrides(orders, now);
+        self.apply_overrides(overrides, now);
         let effects = self.members.status(from, state, now);
         self.apply_member_effects(effects, now);
 
@@ -216,9 +216,9 @@ impl Cluster {
     }
 
     /// Applies operator overrides received from another replica.
-    pub(super) fn apply_overrides(&mut self, orders: Vec<ShardOverride>, now: Timestamp) {
+    pub(super) fn apply_overrides(&mut self, overrides: Vec<ShardOverride>, now: Timestamp) {
         let before = self.shards_marked_down();
-        let events = self.router.order_all(orders, now);
+        let events = self.router.merge_overrides(overrides, now);
         self.emit_shard_events(events);
 
         // Close tunnels only after the overrides are applied, so that clients reconnect to another shard.
@@ -290,7 +290,7 @@ impl Cluster {
 
     /// Returns the messages that carry the overrides and this replica's status.
     pub(super) fn status_messages(&self, now: Timestamp) -> Vec<Message> {
-        let mut messages = Message::overrides(self.router.orders_to_share(now));
+        let mut messages = Message::overrides(self.router.overrides_to_share(now));
         messages.extend(Message::status(self.members.state(), self.reports(now)));
         messages
     }
@@ -336,7 +336,7 @@ impl Cluster {
     fn reports(&self, now: Timestamp) -> Vec<ShardReport> {
         let tunnels = |shard: &ShardName| self.gossip.tunnels.get(shard).copied().unwrap_or(0);
         let report = |(shard, down, _)| ShardReport { tunnels: tunnels(&shard), shard, down };
-        self.router.opinions(now).into_iter().map(report).collect()
+        self.router.local_votes(now).into_iter().map(report).collect()
     }
 
     /// Returns the number of tunnels to each shard across all replicas, including this one.

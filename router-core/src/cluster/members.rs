@@ -166,7 +166,7 @@ impl Members {
             // applies.
             let token = self.token;
             let down = Timer::ChangeSuspectToDown { member_id: identity, incarnation, token };
-            self.timers.add(down, self.round_trips.scaled(SUSPICION_TIMEOUT));
+            self.timers.add(down, self.round_trips.scale_timeout(SUSPICION_TIMEOUT));
             self.with_foca(|foca, runtime| foca.gossip(runtime));
         }
 

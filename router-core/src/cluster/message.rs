@@ -34,7 +34,7 @@ pub enum Message {
         /// again.
         relayed: bool,
         /// The request's placement preference.
-        wish: Option<Preference>,
+        preference: Option<Preference>,
     },
     /// Successful response to a claim.
     Granted {
@@ -119,9 +119,9 @@ pub enum Message {
         shard: ShardName,
     },
     /// Operator overrides, sent before each status.
-    Weights(Vec<ShardOverride>),
+    Overrides(Vec<ShardOverride>),
     /// A shard failed one of the sender's health checks, so the other replicas' votes will soon be needed.
-    Doubt(ShardName),
+    FailureReport(ShardName),
 }
 
 /// A replica's state and its view of the shards.
@@ -134,7 +134,7 @@ pub struct Status {
     /// Reports for the shards whose health the replica knows.
     pub shards: Vec<ShardReport>,
     /// Operator overrides without their weights. Only 0.4.0 sends them here.
-    pub orders: Vec<ShardOverride>,
+    pub overrides: Vec<ShardOverride>,
 }
 
 /// One replica's report on one shard.

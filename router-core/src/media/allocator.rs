@@ -145,7 +145,7 @@ impl FlowAllocator {
 
         // Keep the port from being reused (quarantine it) only if the bridge has sent something to it. Otherwise a
         // flood of requests with forged ufrags would quarantine all ports for that bridge within a minute.
-        if flow.heard {
+        if flow.bridge_has_sent {
             self.quarantine(flow.address, flow.port, now);
         }
     }

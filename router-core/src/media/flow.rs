@@ -86,7 +86,8 @@ pub(super) struct Flow {
     answered: Option<Timestamp>,
     /// Whether the bridge has sent any packet on this flow. If so, the flow's source port is quarantined when the
     /// flow ends, because the bridge still associates that port with this client.
-    pub(super) heard: bool,
+    #[serde(rename = "heard")]
+    pub(super) bridge_has_sent: bool,
     /// Whether the bridge has sent a success response or a check.
     #[serde(default)]
     accepted: bool,
@@ -134,7 +135,7 @@ impl Flow {
             began: now,
             seen: now,
             answered: None,
-            heard: false,
+            bridge_has_sent: false,
             accepted: false,
             source_released: false,
             waits_for_client: false,
@@ -183,7 +184,7 @@ impl Flow {
     }
 
     pub(super) fn pass_to_client(&mut self, packet: Packet<'_>, len: usize, now: Timestamp) -> Result<(), Dropped> {
-        self.heard = true;
+        self.bridge_has_sent = true;
         self.accepted |= matches!(packet, Packet::Request { .. } | Packet::Response { success: true, .. });
         if self.waits_for_client || !self.may_forward(packet, now) {
             return Err(Dropped::Early);
@@ -225,7 +226,7 @@ impl Flow {
     /// Returns the reason to end the flow, if any. If the router is close to a flow limit (`crowded`), stalled flows
     /// end before their timeout.
     pub(super) fn end(&self, now: Timestamp, crowded: bool) -> Option<End> {
-        let (since, limit, end) = match (self.is_pending(), self.heard) {
+        let (since, limit, end) = match (self.is_pending(), self.bridge_has_sent) {
             (false, _) => (self.seen, IDLE_TIMEOUT, End::Idle),
             (true, true) => (self.began, SETUP_TIMEOUT, End::Unanswered),
             (true, false) => (self.began, BRIDGE_TIMEOUT, End::BridgeSilent),
@@ -253,6 +254,6 @@ pub(super) fn choose<'a, S>(
     match packet {
         Packet::Request { to, .. } => flows.find(|(flow, _)| flow.ufrag == to),
         Packet::Response { id, .. } => flows.max_by_key(|(flow, _)| (flow.checks.contains(&id), flow.answered)),
-        _ => flows.max_by_key(|(flow, _)| (flow.may_forward(packet, now), flow.answered, flow.heard)),
+        _ => flows.max_by_key(|(flow, _)| (flow.may_forward(packet, now), flow.answered, flow.bridge_has_sent)),
     }
 }

@@ -28,7 +28,9 @@ impl<S: Clone> Flows<S> {
     pub fn save(&self) -> Saved {
         let mut flows = Vec::new();
         for entry in &self.clients {
-            flows.extend(entry.iter().filter(|(flow, _)| flow.heard).map(|(flow, _)| (*entry.key(), flow.clone())));
+            flows.extend(
+                entry.iter().filter(|(flow, _)| flow.bridge_has_sent).map(|(flow, _)| (*entry.key(), flow.clone())),
+            );
         }
         Saved { bridges: Bridges::clone(&self.bridges()), flows, resting: self.allocator().quarantined.clone() }
     }

@@ -32,7 +32,7 @@ fn shards(list: &[(&str, u32)]) -> ShardSet {
         labels: Labels::default(),
         present: true,
         source: Arc::from("test"),
-        ordered_weight: None,
+        override_weight: None,
         is_set_down: false,
         is_working: true,
         is_last_resort: false,

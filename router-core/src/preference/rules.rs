@@ -29,7 +29,7 @@ pub struct Rules {
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Releases {
     /// The release selected by the request's query parameter.
-    pub asked: Option<Label>,
+    pub requested: Option<Label>,
     /// The release configured for the request's tenant.
     pub tenant: Option<Label>,
 }
@@ -40,7 +40,7 @@ impl Releases {
     /// runs.
     #[must_use]
     pub fn with_page(&self, page: Option<Label>) -> Option<Label> {
-        self.asked.clone().or(page).or_else(|| self.tenant.clone())
+        self.requested.clone().or(page).or_else(|| self.tenant.clone())
     }
 }
 
@@ -70,7 +70,7 @@ impl Rules {
             }
         };
 
-        Releases { asked: requested_release(request).or_else(from_page), tenant: tenant.cloned() }
+        Releases { requested: requested_release(request).or_else(from_page), tenant: tenant.cloned() }
     }
 
     /// Returns the placement preference for a request that selects `release`, or the live release if `release` is
@@ -85,7 +85,7 @@ impl Rules {
         let preference = Preference {
             shard: name.and_then(|name| self.named_shard(name.room(), shards)),
             release: release.or(self.release.as_ref()).cloned(),
-            or_release: self.release.clone().filter(|live| release.is_some_and(|asked| asked != live)),
+            or_release: self.release.clone().filter(|live| release.is_some_and(|requested| requested != live)),
             region: self.region.clone(),
         };
         (preference != Preference::default()).then_some(preference)

@@ -173,7 +173,7 @@ fn release_precedence_is_parameter_then_page_then_tenant() {
         let releases = releases(&rules(), Request { referer: page, ..Request::of(target.as_bytes()) });
         assert_eq!(releases.with_page(label("r7")), label(release), "{target}");
     }
-    let tenants = Releases { asked: None, tenant: label("r7") };
+    let tenants = Releases { requested: None, tenant: label("r7") };
     assert_eq!((tenants.with_page(label("r1")), tenants.with_page(None)), (label("r1"), label("r7")));
 }
 

@@ -63,7 +63,7 @@ impl Batch<'_> {
                 registry.apply_votes(votes, now);
             }
             ShardInput::Tick => {
-                registry.orders.expire(|name| registry.entries.contains_key(name), now);
+                registry.overrides.expire(|name| registry.entries.contains_key(name), now);
 
                 // Refresh only to retry the refused shards. One of them may be waiting for a free identifier, and an
                 // identifier becomes free without any input when the last pin that refers to it expires.
@@ -81,16 +81,16 @@ impl Batch<'_> {
     fn update_shard(&mut self, name: &ShardName, update: impl FnOnce(&mut ShardRecord, bool)) {
         let accepting = self.accepting.unwrap_or_else(|| self.refresh());
         let Some(entry) = self.registry.entries.get_mut(name) else { return };
-        let order = self.registry.orders.get(name);
+        let shard_override = self.registry.overrides.get(name);
         let votes = self.registry.votes.get(name).copied();
 
-        let before = entry.view(order, votes);
+        let before = entry.view(shard_override, votes);
         let others = accepting.saturating_sub(before.is_available().into());
         update(entry, others == 0);
         entry.track_silence(self.now);
         entry.track_failure(votes, self.now);
 
-        let after = entry.view(order, votes);
+        let after = entry.view(shard_override, votes);
         self.changed |= before != after;
         self.accepting = Some(others + usize::from(after.is_available()));
 

@@ -18,7 +18,7 @@ impl Registry {
             entries,
             removed,
             // Overrides have a message of their own, which is sent after the last one was accepted.
-            orders: _,
+            overrides: _,
             // The other replicas send their votes as soon as the next process has joined them.
             votes: _,
             replicas: _,

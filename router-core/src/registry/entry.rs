@@ -170,13 +170,13 @@ impl ShardRecord {
 
     /// Starts the grace period when the shard begins to fail, and resets it when the shard recovers.
     pub(super) fn track_failure(&mut self, votes: Option<Votes>, now: Timestamp) {
-        let checks_fail = votes.map_or_else(|| self.local_failure().is_some(), Votes::say_down);
+        let checks_fail = votes.map_or_else(|| self.local_failure().is_some(), Votes::has_down_majority);
         let agent_fails = self.agent.as_ref().is_some_and(|agent| agent.down.is_some());
 
         // A shard that the majority has voted down may still carry calls through the replicas that reach it. If it then
         // fails for this replica, or for the last replica that reached it, restart an expired grace period so that
         // those calls get one too.
-        let is_reached = [self.keeps_calls(), votes.is_some_and(Votes::some_say_up)];
+        let is_reached = [self.keeps_calls(), votes.is_some_and(Votes::has_up_vote)];
         let was_reached = std::mem::replace(&mut self.was_reached, is_reached);
         let has_new_failure = !agent_fails && was_reached.into_iter().zip(is_reached).any(|(was, is)| was && !is);
         self.failing_since.take_if(|since| has_new_failure && *since + self.settings.grace <= now);

@@ -66,7 +66,7 @@ impl Registry {
     pub(super) fn update_alternatives(&mut self) {
         for entry in self.entries.values_mut().filter(|entry| entry.is_discovered()) {
             entry.fitness.get_or_insert_with(|| self.initial_fitness.clone());
-            entry.is_disputed = self.votes.get(entry.name()).is_some_and(|votes| votes.down > 0 && votes.some_say_up());
+            entry.is_disputed = self.votes.get(entry.name()).is_some_and(|votes| votes.down > 0 && votes.has_up_vote());
             entry.last_resort = if !self.has_last_resort {
                 LastResort::Disabled
             } else if self.barred.values().any(|shards| shards.contains(entry.name())) {
@@ -95,7 +95,7 @@ impl Registry {
         let in_service = self
             .entries
             .iter()
-            .filter(|(name, entry)| entry.is_in_service(self.orders.get(name), self.votes.get(*name).copied()));
+            .filter(|(name, entry)| entry.is_in_service(self.overrides.get(name), self.votes.get(*name).copied()));
 
         in_service.map(|(_, entry)| entry)
     }

@@ -16,7 +16,8 @@ impl Registry {
         // If a removed shard no longer has a majority of down votes, other replicas can still reach it. Add a
         // placeholder, so that its rooms wait for it instead of moving.
         let votes = &self.votes;
-        let revived = self.removed.iter().filter(|name| votes.get(*name).is_some_and(|votes| !votes.say_down()));
+        let revived =
+            self.removed.iter().filter(|name| votes.get(*name).is_some_and(|votes| !votes.has_down_majority()));
         let revived: Vec<_> = revived.cloned().collect();
         for name in &revived {
             self.insert_placeholder(name, now);
@@ -37,7 +38,7 @@ impl Registry {
 
         let gone = self.removed.iter().filter_map(move |name| {
             let id = self.names.id(name)?;
-            let disputed = self.votes.get(name).is_some_and(|votes| votes.some_say_up());
+            let disputed = self.votes.get(name).is_some_and(|votes| votes.has_up_vote());
             (disputed || matters(id)).then(|| (id, name.clone(), true))
         });
 

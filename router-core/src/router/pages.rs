@@ -85,7 +85,13 @@ impl Router {
     /// Returns the preference for a room that has no shard yet. The shard that served the room's page is preferred,
     /// unless the request selects another release.
     #[must_use]
-    pub fn wish(&self, key: RoomKey, name: &RoomName, releases: &Releases, now: Timestamp) -> Option<Preference> {
+    pub fn preference_for_room(
+        &self,
+        key: RoomKey,
+        name: &RoomName,
+        releases: &Releases,
+        now: Timestamp,
+    ) -> Option<Preference> {
         let set = self.set.load();
         let page = self.pages.get(key, now).and_then(|page| set.get(page.shard));
         let release = releases.with_page(page.and_then(|shard| shard.labels.release.clone()));
@@ -99,7 +105,7 @@ impl Router {
     }
 
     /// Records that `shard` served a room's page. Returns whether to announce this to the other replicas, which then
-    /// call [`Self::page_elsewhere`].
+    /// call [`Self::page_loaded_by_peer`].
     pub fn page_loaded(&self, key: RoomKey, shard: ShardId, now: Timestamp) -> bool {
         let recently_announced =
             self.pages.get(key, now).is_some_and(|page| page.shard == shard && now < page.at + ANNOUNCE_INTERVAL);
@@ -108,7 +114,7 @@ impl Router {
     }
 
     /// Records that `shard` served a room's page through another replica.
-    pub(crate) fn page_elsewhere(&self, key: RoomKey, shard: &ShardName, now: Timestamp) {
+    pub(crate) fn page_loaded_by_peer(&self, key: RoomKey, shard: &ShardName, now: Timestamp) {
         if let Some(shard) = self.set.load().by_name(shard.as_str()) {
             self.put_page(key, shard.id, now);
         }
@@ -125,7 +131,7 @@ impl Router {
 
 /// Returns whether the shard runs the requested release, or no release was requested.
 fn runs_requested_release(shard: &Shard, releases: &Releases) -> bool {
-    releases.asked.is_none() || releases.asked == shard.labels.release
+    releases.requested.is_none() || releases.requested == shard.labels.release
 }
 
 #[cfg(test)]

@@ -10,14 +10,18 @@ use crate::{
 impl Router {
     /// Applies an override from another replica or a snapshot. The newest override of a shard wins, in any order of
     /// arrival.
-    pub fn order(&self, order: ShardOverride, now: Timestamp) -> Vec<ShardEvent> {
-        self.order_all([order], now)
+    pub fn merge_override(&self, shard_override: ShardOverride, now: Timestamp) -> Vec<ShardEvent> {
+        self.merge_overrides([shard_override], now)
     }
 
-    /// Like [`Self::order`] for each override, but publishes the changes together.
-    pub fn order_all(&self, orders: impl IntoIterator<Item = ShardOverride>, now: Timestamp) -> Vec<ShardEvent> {
+    /// Like [`Self::merge_override`] for each override, but publishes the changes together.
+    pub fn merge_overrides(
+        &self,
+        overrides: impl IntoIterator<Item = ShardOverride>,
+        now: Timestamp,
+    ) -> Vec<ShardEvent> {
         let mut registry = self.registry();
-        let events = registry.order_all(orders, now);
+        let events = registry.merge_overrides(overrides, now);
         self.publish(&registry);
         events
     }
@@ -32,13 +36,13 @@ impl Router {
 
     /// Returns the latest override of every shard that has one, including cleared overrides.
     #[must_use]
-    pub fn orders(&self) -> Vec<ShardOverride> {
-        self.registry().orders()
+    pub fn overrides(&self) -> Vec<ShardOverride> {
+        self.registry().overrides()
     }
 
     /// Returns the overrides that other replicas need.
-    pub(crate) fn orders_to_share(&self, now: Timestamp) -> Vec<ShardOverride> {
-        self.registry().orders_to_share(now)
+    pub(crate) fn overrides_to_share(&self, now: Timestamp) -> Vec<ShardOverride> {
+        self.registry().overrides_to_share(now)
     }
 
     /// Returns this replica's health votes, which are independent of the other replicas' votes. Each has the shard's
@@ -47,7 +51,7 @@ impl Router {
     /// Placeholders get no vote. A removed shard is included while rooms are pinned to it locally or another replica
     /// reports it as up.
     #[must_use]
-    pub(crate) fn opinions(&self, now: Timestamp) -> Vec<(ShardName, bool, u32)> {
+    pub(crate) fn local_votes(&self, now: Timestamp) -> Vec<(ShardName, bool, u32)> {
         let registry = self.registry();
         let rooms = |id| self.table.rooms_on(id);
         registry.local_votes(now, |id| rooms(id) > 0).map(|(id, name, down)| (name, down, rooms(id))).collect()

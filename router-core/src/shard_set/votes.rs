@@ -14,13 +14,13 @@ pub struct Votes {
 impl Votes {
     /// Returns whether more than half of the voters report the shard as down. A tie is not enough.
     #[must_use]
-    pub fn say_down(self) -> bool {
+    pub fn has_down_majority(self) -> bool {
         u64::from(self.down) * 2 > u64::from(self.voters)
     }
 
     /// Returns whether at least one replica reports the shard as up.
     #[must_use]
-    pub(crate) fn some_say_up(self) -> bool {
+    pub(crate) fn has_up_vote(self) -> bool {
         self.down < self.voters
     }
 }

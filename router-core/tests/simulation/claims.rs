@@ -153,7 +153,7 @@ fn room() -> RoomKey {
     let mut others = TestCluster::with_replicas(3);
     for n in 0..1_000 {
         let room = RoomKey(n << 64 | n);
-        others.input(0, Input::Wanted { key: room, ticket: 0, wish: None });
+        others.input(0, Input::RoomRequest { key: room, ticket: 0, preference: None });
         let first_two = others.in_flight.iter().any(|(a, b, message)| (*a, *b) == (0, 1) && is_proposal(message));
         others.deliver_all();
         if first_two {
@@ -166,7 +166,7 @@ fn room() -> RoomKey {
 #[test]
 fn placement_reaches_all_replicas_without_a_tick() {
     let (mut cluster, room) = (TestCluster::with_replicas(3), room());
-    cluster.input(2, Input::Wanted { key: room, ticket: 7, wish: None });
+    cluster.input(2, Input::RoomRequest { key: room, ticket: 7, preference: None });
     assert_eq!(cluster.pin(0, room), None, "the owner has not received the claim yet");
     cluster.deliver_one(2, 0, |message| matches!(message, Message::Claim { .. }));
     cluster.deliver_one(0, 1, is_proposal);
@@ -181,7 +181,7 @@ fn placement_reaches_all_replicas_without_a_tick() {
 fn only_one_concurrent_request_creates_the_pin() {
     let (mut cluster, room) = (TestCluster::with_replicas(3), room());
     for n in [0, 1] {
-        cluster.input(n, Input::Wanted { key: room, ticket: 1, wish: None });
+        cluster.input(n, Input::RoomRequest { key: room, ticket: 1, preference: None });
     }
     cluster.deliver_all();
     assert_eq!((cluster.completed.len(), cluster.creators), (2, 1));
@@ -194,9 +194,9 @@ fn only_one_concurrent_request_creates_the_pin() {
 fn lower_ranked_replica_yields_on_mutual_proposals() {
     for owner_receives_first in [true, false] {
         let (mut cluster, room) = (TestCluster::with_replicas(3), room());
-        cluster.input(0, Input::Wanted { key: room, ticket: 1, wish: None });
+        cluster.input(0, Input::RoomRequest { key: room, ticket: 1, preference: None });
         let third = cluster.replicas[2].node.id;
-        let message = Message::Claim { id: 99, key: room, relayed: true, wish: None };
+        let message = Message::Claim { id: 99, key: room, relayed: true, preference: None };
         cluster.input(1, Input::Received { from: third, message });
         assert_eq!(
             cluster.in_flight.iter().filter(|(.., message)| is_proposal(message)).count(),
@@ -239,7 +239,7 @@ fn deferred_proposal_is_refused_by_a_replica_with_a_full_table() {
     let (mut cluster, room) = (TestCluster::with_replicas(3), room());
     let from = cluster.replicas[2].node.id;
     let pin = cluster.replicas[2].router.choose(room, cluster.now, None).expect("a shard accepts the room");
-    let claim = Message::Claim { id: 98, key: room, relayed: true, wish: None };
+    let claim = Message::Claim { id: 98, key: room, relayed: true, preference: None };
     for message in [claim, Message::Propose { id: 99, key: room, pin }] {
         cluster.input(0, Input::Received { from, message });
     }
@@ -255,7 +255,7 @@ fn deferred_proposal_is_refused_by_a_replica_with_a_full_table() {
 #[test]
 fn second_replica_broadcasts_pin_of_dead_owner() {
     let (mut cluster, room) = (TestCluster::with_replicas(3), room());
-    cluster.input(0, Input::Wanted { key: room, ticket: 1, wish: None });
+    cluster.input(0, Input::RoomRequest { key: room, ticket: 1, preference: None });
     cluster.deliver_one(0, 1, is_proposal);
     cluster.deliver_one(1, 0, |message| matches!(message, Message::Accepted { .. }));
     assert_eq!(cluster.completed, [(0, 1)], "the owner responded to its client");
@@ -277,14 +277,14 @@ fn second_replica_broadcasts_pin_of_dead_owner() {
 #[test]
 fn departed_replica_places_no_rooms() {
     let (mut cluster, room) = (TestCluster::with_replicas(3), room());
-    cluster.input(0, Input::Wanted { key: room, ticket: 1, wish: None });
+    cluster.input(0, Input::RoomRequest { key: room, ticket: 1, preference: None });
     assert!(cluster.in_flight.iter().any(|(.., message)| is_proposal(message)), "the proposal awaits confirmation");
     cluster.input(0, Input::Quit);
     for other in [1, 2] {
         let id = cluster.replicas[other].node.id;
         cluster.input(0, Input::LinkDown(id));
     }
-    cluster.input(0, Input::Wanted { key: room, ticket: 2, wish: None });
+    cluster.input(0, Input::RoomRequest { key: room, ticket: 2, preference: None });
     assert_eq!(cluster.refused, [(0, 1), (0, 2)], "both requests are refused");
     assert_eq!((cluster.pin(0, room), cluster.completed.len()), (None, 0));
 }
@@ -293,8 +293,8 @@ fn departed_replica_places_no_rooms() {
 fn failure_report_makes_the_other_replicas_check_the_shard() {
     let mut cluster = TestCluster::with_replicas(2);
     let reporter = cluster.replicas[0].node.id;
-    cluster.input(0, Input::Doubted(shard_name(1)));
-    let message = Message::Doubt(shard_name(1));
+    cluster.input(0, Input::CheckFailed(shard_name(1)));
+    let message = Message::FailureReport(shard_name(1));
     assert_eq!(cluster.in_flight, [(0, 1, message.clone())]);
     let receiver = &mut cluster.replicas[1];
     let shard = receiver.router.shards().by_name(shard_name(1).as_str()).expect("shard exists").id;
@@ -315,9 +315,9 @@ fn request_with(
     room: RoomKey,
     preference: Option<Preference>,
 ) -> (ShardName, Option<Preference>) {
-    cluster.input(2, Input::Wanted { key: room, ticket: 7, wish: preference });
+    cluster.input(2, Input::RoomRequest { key: room, ticket: 7, preference });
     let claim = cluster.in_flight.iter().find_map(|(from, to, message)| match message {
-        Message::Claim { wish: preference, .. } if (*from, *to) == (2, 0) => Some(preference.clone()),
+        Message::Claim { preference, .. } if (*from, *to) == (2, 0) => Some(preference.clone()),
         _ => None,
     });
     cluster.deliver_all();
@@ -345,7 +345,7 @@ fn preference_survives_owner_failure() {
     let room = room();
     for shard in [0, 1, 2].map(shard_name) {
         let mut cluster = TestCluster::with_replicas(3);
-        cluster.input(2, Input::Wanted { key: room, ticket: 7, wish: preference_for(&shard) });
+        cluster.input(2, Input::RoomRequest { key: room, ticket: 7, preference: preference_for(&shard) });
         let dead = cluster.replicas[0].node.id;
         cluster.in_flight.clear();
         for n in [1, 2] {
@@ -369,7 +369,7 @@ fn tunnel_counts_of_dead_replica_are_discarded() {
     let mut cluster = TestCluster::with_replicas(3);
     let (dead, shard) = (cluster.replicas[2].node.id, shard_name(0));
     let report = ShardReport { shard: shard.clone(), down: false, tunnels: 7 };
-    let last = Status { is_continued: false, state: ReplicaState::Ready, shards: vec![report], orders: Vec::new() };
+    let last = Status { is_continued: false, state: ReplicaState::Ready, shards: vec![report], overrides: Vec::new() };
     for message in [Message::Status(last.clone()), Message::Goodbye, Message::Status(last)] {
         cluster.input(0, Input::Received { from: dead, message });
     }

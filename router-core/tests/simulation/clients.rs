@@ -127,7 +127,7 @@ impl World {
                 let host = self.replicas[slot].host;
                 let preference = self.plan.preference(room, host);
                 self.check.record_preference(room, &preference);
-                self.input(slot, Input::Wanted { key, ticket, wish: preference });
+                self.input(slot, Input::RoomRequest { key, ticket, preference });
             }
         }
     }

@@ -131,7 +131,7 @@ impl World {
             Fault::Override { host, shard, state } => {
                 if let Some(slot) = self.hosts[host] {
                     self.shards[shard].last_override = Some((self.now, state));
-                    self.input(slot, Input::Ordered(ShardInput::Operator { shard: shard_name(shard), state }));
+                    self.input(slot, Input::Override(ShardInput::Operator { shard: shard_name(shard), state }));
                 }
             }
             Fault::Listed { host, shard, is_listed } => {

@@ -35,12 +35,13 @@ impl World {
         self.input(slot, Input::Changed { key });
 
         // The room's first client opens no tunnel, so it can stand for this request.
-        let wish = Some(Preference { shard: Some(shard_name(self.shard_at(slot, destination))), ..Default::default() });
+        let preference =
+            Some(Preference { shard: Some(shard_name(self.shard_at(slot, destination))), ..Default::default() });
         let replica = &mut self.replicas[slot];
         replica.tickets += 1;
         let ticket = replica.tickets;
         replica.waiting.insert(ticket, self.clients.by_room[room][0]);
-        self.input(slot, Input::Wanted { key, ticket, wish });
+        self.input(slot, Input::RoomRequest { key, ticket, preference });
         true
     }
 }

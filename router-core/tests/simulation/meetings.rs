@@ -79,7 +79,7 @@ impl World {
             let shard = shards.by_name(shard_name(0).as_str()).expect("no shard is removed");
 
             let has_failed = self.is_refused(room, 0) && self.clients.tunnels(room).count() > 1;
-            if has_failed && router.call_failed(key, shard, now) && router.look(key, now) == Route::Lost(shard.id) {
+            if has_failed && router.call_failed(key, shard, now) && router.peek(key, now) == Route::Lost(shard.id) {
                 self.close_tunnels(slot, key, None);
             }
         }

@@ -145,7 +145,7 @@ impl World {
         }
         for slot in self.living() {
             let waiting = self.replicas[slot].waiting.len();
-            let left = self.replicas[slot].cluster.under_way();
+            let left = self.replicas[slot].cluster.in_progress();
             if waiting > 0 || left.claims > 0 || left.questions > 0 {
                 self.fail(&format!("replica {slot} has {left:?} in progress and {waiting} waiting requests"));
             }

@@ -160,7 +160,7 @@ impl ConnectionHandler {
             Target::Session(id) => routing.hasher.session(id),
             _ => return Ok(()),
         };
-        if routing.router.look(key, routing.clock.now()) != Route::Unknown {
+        if routing.router.peek(key, routing.clock.now()) != Route::Unknown {
             return Ok(());
         }
 

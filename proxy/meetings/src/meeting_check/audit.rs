@@ -71,11 +71,14 @@ impl Audit {
     }
 
     fn interval(&self) -> Duration {
-        let is_lasting = |validity: Validity| Clock::unix_seconds() < validity.expiring_from();
+        let is_far_from_expiry = |validity: Validity| Clock::unix_seconds() < validity.expiring_from();
         let is_turn_valid =
-            self.turn.iter().all(|it| matches!(it.result, TurnResult::Valid(validity) if is_lasting(validity)));
+            self.turn.iter().all(|it| matches!(it.result, TurnResult::Valid(validity) if is_far_from_expiry(validity)));
 
-        if is_turn_valid && self.certificate.is_none_or(is_lasting) && self.split.is_none() && !self.refuses_resumption
+        if is_turn_valid
+            && self.certificate.is_none_or(is_far_from_expiry)
+            && self.split.is_none()
+            && !self.refuses_resumption
         {
             INTERVAL
         } else {

@@ -108,9 +108,9 @@ impl Inspector {
         let started = Instant::now();
         let age = self.seen.inspected.map_or(Duration::MAX, |inspected| started - inspected);
         let is_requested = requested > self.seen.inspected && age >= MIN_INTERVAL;
-        let is_doubted = failed_joins != self.failed_joins && age >= SHORT_INTERVAL;
+        let has_new_join_failures = failed_joins != self.failed_joins && age >= SHORT_INTERVAL;
         let is_due = self.due.is_none_or(|due| started >= due);
-        if !is_requested && !is_doubted && !is_due {
+        if !is_requested && !has_new_join_failures && !is_due {
             return;
         }
 

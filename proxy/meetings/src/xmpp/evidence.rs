@@ -116,7 +116,7 @@ impl Default for Evidence {
 impl Evidence {
     /// Decides what the client should do after its room has moved. `is_kept` returns whether the room's new shard will
     /// have the rules with a given ID.
-    pub(super) fn verdict(&self, is_kept: impl FnOnce(&str) -> bool) -> MoveAction<'_> {
+    pub(super) fn move_action(&self, is_kept: impl FnOnce(&str) -> bool) -> MoveAction<'_> {
         let kept = self.kept_rules(is_kept);
 
         if self.recorder

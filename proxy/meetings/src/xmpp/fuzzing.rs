@@ -13,7 +13,7 @@ pub fn frames(data: &[u8]) {
     observe(&text_frame(&String::from_utf8_lossy(data)), step);
 }
 
-/// Checks that the observer reaches the same verdict however the input is split.
+/// Checks that the observer chooses the same action however the input is split.
 fn observe(data: &[u8], step: usize) {
     let [split, whole] = [step, usize::MAX].map(|step| {
         let mut observer = Observer::default();
@@ -22,5 +22,5 @@ fn observe(data: &[u8], step: usize) {
         observer
     });
 
-    assert_eq!(split.verdict(|_| true), whole.verdict(|_| true));
+    assert_eq!(split.move_action(|_| true), whole.move_action(|_| true));
 }

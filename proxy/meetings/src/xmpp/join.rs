@@ -245,9 +245,9 @@ mod tests {
 
     use super::*;
 
-    /// Returns the verdict after three guests have each sent a conference request, received `stanzas` and
+    /// Returns the reported failure after three guests have each sent a conference request, received `stanzas` and
     /// disconnected. A host joins after each guest.
-    fn verdict(stanzas: &[&str]) -> Option<JoinFailure> {
+    fn reported_failure(stanzas: &[&str]) -> Option<JoinFailure> {
         let counters = Metrics::default().shard(ShardId(0));
 
         for _ in 0..3 {
@@ -264,7 +264,7 @@ mod tests {
             host.scan_shard(b"<success xmlns='sasl'/>");
             host.scan_shard(MUC_USER.as_bytes());
         }
-        counters.joining.account.lock().failing(Clock::wall()).first().map(|failing| failing.verdict.failure)
+        counters.joining.account.lock().failing(Clock::wall()).first().map(|failing| failing.summary.failure)
     }
 
     #[test]
@@ -277,16 +277,16 @@ mod tests {
         let missing = &room("not-allowed", "Room creation is restricted");
         let joined = &format!("<presence from='a@muc/focus'><x xmlns='{MUC_USER}'/></presence>");
 
-        assert_eq!(verdict(&[]), Some(JoinFailure::NoResponse));
-        assert_eq!(verdict(&[&jicofo("internal-server-error")]), Some(JoinFailure::ServerError));
-        assert_eq!(verdict(&[ready, &room("internal-server-error", "")]), Some(JoinFailure::ServerError));
-        assert_eq!(verdict(&[ready, missing]), Some(JoinFailure::RoomNotCreated));
-        assert_eq!(verdict(&[ready, &room("not-allowed", "")]), Some(JoinFailure::NotAllowed));
+        assert_eq!(reported_failure(&[]), Some(JoinFailure::NoResponse));
+        assert_eq!(reported_failure(&[&jicofo("internal-server-error")]), Some(JoinFailure::ServerError));
+        assert_eq!(reported_failure(&[ready, &room("internal-server-error", "")]), Some(JoinFailure::ServerError));
+        assert_eq!(reported_failure(&[ready, missing]), Some(JoinFailure::RoomNotCreated));
+        assert_eq!(reported_failure(&[ready, &room("not-allowed", "")]), Some(JoinFailure::NotAllowed));
 
-        assert_eq!(verdict(&[ready, missing, ready, joined]), None);
-        assert_eq!(verdict(&[&jicofo("not-authorized")]), None);
+        assert_eq!(reported_failure(&[ready, missing, ready, joined]), None);
+        assert_eq!(reported_failure(&[&jicofo("not-authorized")]), None);
         for decision in ["not-authorized", "registration-required", "service-unavailable"] {
-            assert_eq!(verdict(&[ready, &room(decision, "")]), None, "{decision}");
+            assert_eq!(reported_failure(&[ready, &room(decision, "")]), None, "{decision}");
         }
     }
 

@@ -74,13 +74,13 @@ impl Observer {
         self.key.is_some()
     }
 
-    /// See [`Evidence::verdict`].
-    pub(super) fn verdict(&self, is_kept: impl FnOnce(&str) -> bool) -> MoveAction<'_> {
-        match self.evidence.verdict(is_kept) {
+    /// See [`Evidence::move_action`].
+    pub(super) fn move_action(&self, is_kept: impl FnOnce(&str) -> bool) -> MoveAction<'_> {
+        match self.evidence.move_action(is_kept) {
             MoveAction::Rejoin(_) if self.awaits_ack || self.is_buffering() || self.previous.is_some() => {
                 MoveAction::Reload(Reason::InTransit)
             }
-            verdict => verdict,
+            action => action,
         }
     }
 

@@ -1,4 +1,4 @@
-//! Predicts whether a session would survive a move. It uses the same verdict as a real move, without acting on it.
+//! Predicts whether a session would survive a move. It uses the same decision as a real move, without acting on it.
 
 use std::time::Duration;
 
@@ -64,7 +64,7 @@ impl XmppSession {
         }
 
         let is_kept = |rules: &str| self.meetings.modules.would_keep_rules(room, Some(rules), &scenario.to);
-        match self.verdict_from(observer.as_ref(), is_kept) {
+        match self.decide_move_action(observer.as_ref(), is_kept) {
             MoveAction::Reload(reason) | MoveAction::Leave(_, reason) => Some(reason),
             MoveAction::Rejoin(_) => {
                 let has_expired = self.token_expiry.is_some_and(|expiry| expiry <= Clock::unix_seconds());

@@ -33,31 +33,31 @@ impl Participant {
         if self.app_room.is_some() { policy.is_enabled() } else { policy.may_ask_later() }
     }
 
-    /// Decides what the client is asked to do after its room has moved. See [`Evidence::verdict`] for `is_kept`.
-    pub(super) fn verdict<'a>(
+    /// Decides what the client is asked to do after its room has moved. See [`Evidence::move_action`] for `is_kept`.
+    pub(super) fn move_action<'a>(
         &self,
         observer: &'a Observer,
         policy: &RejoinPolicy,
         is_kept: impl Fn(&str) -> bool,
     ) -> MoveAction<'a> {
-        let mut verdict = observer.verdict(&is_kept);
+        let mut action = observer.move_action(&is_kept);
 
-        if let MoveAction::Rejoin(room) = verdict
+        if let MoveAction::Rejoin(room) = action
             && let Some(reason) = self.rejoin_obstacle(room, &observer.evidence, policy)
         {
-            verdict = MoveAction::Reload(reason);
+            action = MoveAction::Reload(reason);
         }
 
-        if verdict == MoveAction::Reload(Reason::Rules) && self.is_outside_main_room(&observer.evidence, policy) {
-            verdict = MoveAction::Reload(Reason::OtherRoom);
+        if action == MoveAction::Reload(Reason::Rules) && self.is_outside_main_room(&observer.evidence, policy) {
+            action = MoveAction::Reload(Reason::OtherRoom);
         }
 
-        if let MoveAction::Reload(_) = verdict
+        if let MoveAction::Reload(_) = action
             && let Some(room) = self.room_to_leave(&observer.evidence, policy, is_kept)
         {
-            verdict = MoveAction::Leave(room, Reason::UnsafeReload);
+            action = MoveAction::Leave(room, Reason::UnsafeReload);
         }
-        verdict
+        action
     }
 
     /// Returns why this kind of client is not asked to rejoin `room`.
@@ -117,10 +117,10 @@ impl Participant {
     }
 }
 
-/// Returns the frame that carries out a verdict. It is empty for a reload.
-pub(super) fn frame(verdict: MoveAction<'_>) -> Vec<u8> {
+/// Returns the frame that carries out an action. It is empty for a reload.
+pub(super) fn frame(action: MoveAction<'_>) -> Vec<u8> {
     // The attribute `jid` names a room to go to (XEP-0045 §10.9), so a client that must leave does not get it.
-    let (room, destroy) = match verdict {
+    let (room, destroy) = match action {
         MoveAction::Reload(_) => return Vec::new(),
         MoveAction::Leave(room, _) => (room, "<destroy><reason>The meeting was interrupted</reason></destroy>".into()),
         MoveAction::Rejoin(room) => {
@@ -165,7 +165,7 @@ mod tests {
         let policy = RejoinPolicy::listing(["muc.meet.test".into()].into_iter(), mobile_apps);
         let observer = play(Observer::default(), &[script(), own_presence(jid, ""), open(jid)]);
 
-        participant(path, user_agent).verdict(&observer, &policy, |_| true) == MoveAction::Rejoin(jid)
+        participant(path, user_agent).move_action(&observer, &policy, |_| true) == MoveAction::Rejoin(jid)
     }
 
     #[test]
@@ -193,7 +193,7 @@ mod tests {
                 let leaves = ["okhttp/4.12", "Mozilla/5.0"].map(|user_agent| {
                     let client = participant("", user_agent);
                     assert!(client.needs_observer(&policy));
-                    client.verdict(&observer, &policy, |id| id == "kept")
+                    client.move_action(&observer, &policy, |id| id == "kept")
                         == MoveAction::Leave(room, Reason::UnsafeReload)
                 });
                 assert_eq!(leaves, [must_leave, false], "{room}: {steps:?}");
@@ -207,7 +207,10 @@ mod tests {
         policy.muc_domains.insert("muc.test".into());
         let observer = play(Observer::default(), &[script(), own_presence(ROOM, ""), open(ROOM)]);
 
-        assert!(matches!(participant("", "Mozilla/5.0").verdict(&observer, &policy, |_| true), MoveAction::Reload(_)));
+        assert!(matches!(
+            participant("", "Mozilla/5.0").move_action(&observer, &policy, |_| true),
+            MoveAction::Reload(_)
+        ));
     }
 
     #[test]
@@ -225,7 +228,11 @@ mod tests {
             ("okhttp/4.12", vec![sent_presence(SOURCES)], MoveAction::Rejoin(ROOM)),
         ] {
             let observer = play(play(Observer::default(), &presences), &[own_presence(ROOM, ""), open(ROOM)]);
-            assert_eq!(participant("", user_agent).verdict(&observer, &policy, |_| true), expected, "{presences:?}");
+            assert_eq!(
+                participant("", user_agent).move_action(&observer, &policy, |_| true),
+                expected,
+                "{presences:?}"
+            );
         }
     }
 

@@ -193,7 +193,7 @@ impl XmppSession {
         time_limit: Duration,
         room: RoomKey,
     ) -> io::Result<()> {
-        if let MoveAction::Reload(reason) = self.verdict(room) {
+        if let MoveAction::Reload(reason) = self.move_action(room) {
             log_reload(room, reason);
             return Ok(());
         }
@@ -212,7 +212,7 @@ impl XmppSession {
             }
         };
 
-        // Without an acknowledgement, the verdict is to reload.
+        // Without an acknowledgement, the action is to reload.
         let _ = timeout(time_limit, read_until_ack).await;
         Ok(())
     }

@@ -135,13 +135,13 @@ impl Tally {
         fault.runs += u64::from(std::mem::take(&mut fault.latest_successes) > 0);
     }
 
-    pub(super) fn excuse(&mut self, is_explained: impl Fn(JoinFailure) -> bool) {
+    pub(super) fn remove_explained(&mut self, is_explained: impl Fn(JoinFailure) -> bool) {
         self.series.take_if(|series| is_explained(series.failure));
         self.intermittent.take_if(|fault| is_explained(fault.failures.failure));
     }
 
-    pub(super) fn verdict(&self, now: Timestamp) -> Option<FailureSummary> {
-        self.intermittent_verdict(now).or_else(|| self.series_verdict(now))
+    pub(super) fn summary(&self, now: Timestamp) -> Option<FailureSummary> {
+        self.intermittent_summary(now).or_else(|| self.series_summary(now))
     }
 
     /// Returns whether the step has stopped working: it fails for more than one party, for a reason that lies in the
@@ -149,8 +149,8 @@ impl Tally {
     pub(super) fn is_outage(&self, subject: Subject, now: Timestamp) -> bool {
         self.series.as_ref().is_some_and(|series| {
             let is_common = series.site_count >= MIN_SITE_FAILURES && series.parties.count_ones() > 1;
-            let is_lasting = subject == Subject::Media || !self.has_just_worked(series.last);
-            is_common && is_lasting && series.failure.prevents_meetings(subject) && !series.has_expired(now)
+            let is_persistent = subject == Subject::Media || !self.has_just_worked(series.last);
+            is_common && is_persistent && series.failure.prevents_meetings(subject) && !series.has_expired(now)
         })
     }
 
@@ -158,7 +158,7 @@ impl Tally {
         self.last_success.is_some_and(|time| at.since(time) < SUCCESS_TTL)
     }
 
-    fn intermittent_verdict(&self, now: Timestamp) -> Option<FailureSummary> {
+    fn intermittent_summary(&self, now: Timestamp) -> Option<FailureSummary> {
         let Intermittent { failures, successes, runs, .. } = self.intermittent.as_ref()?;
         if failures.has_expired(now) || *runs < MIN_SITE_FAILURES || failures.parties.count_ones() < MIN_PARTIES {
             return None;
@@ -173,7 +173,7 @@ impl Tally {
     }
 
     /// Returns the latest series of failures, unless a recent success outweighs it.
-    fn series_verdict(&self, now: Timestamp) -> Option<FailureSummary> {
+    fn series_summary(&self, now: Timestamp) -> Option<FailureSummary> {
         let series = self.series.as_ref().filter(|series| !series.has_expired(now))?;
 
         let is_widespread = series.count >= MIN_CLIENT_FAILURES && series.parties.count_ones() >= MIN_PARTIES;

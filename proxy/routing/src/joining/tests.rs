@@ -9,11 +9,11 @@ fn at(seconds: u64) -> Timestamp {
 }
 
 fn is_conclusive(account: &Account, now: Timestamp) -> bool {
-    account.failing(now).iter().any(|failing| failing.verdict.is_conclusive)
+    account.failing(now).iter().any(|failing| failing.summary.is_conclusive)
 }
 
 /// Returns the number of failures that are conclusive. They occur in `rooms` rooms, ten seconds apart.
-fn failures_until_verdict(failure: JoinFailure, has_worked: bool, rooms: u64) -> Option<u64> {
+fn failures_until_conclusive(failure: JoinFailure, has_worked: bool, rooms: u64) -> Option<u64> {
     let mut account = Account::default();
     if has_worked {
         account.succeed(Subject::TokenLogin, at(0));
@@ -36,7 +36,11 @@ fn failures_that_clients_can_cause_need_more_evidence() {
         (JoinFailure::Password, false, 2, None),
         (JoinFailure::Password, false, 3, Some(10)),
     ] {
-        assert_eq!(failures_until_verdict(failure, has_worked, rooms), expected, "{failure:?}, {has_worked}, {rooms}");
+        assert_eq!(
+            failures_until_conclusive(failure, has_worked, rooms),
+            expected,
+            "{failure:?}, {has_worked}, {rooms}"
+        );
     }
 }
 
@@ -59,8 +63,8 @@ fn failure_that_only_the_site_can_cause_is_reported_despite_successes() {
             }
         }
 
-        let verdict = account.failing(at(30)).first().map(|it| (it.verdict.count, it.verdict.successes));
-        assert_eq!(verdict, expected, "{subject:?}, {failure:?}, {rooms}, {attempts}");
+        let summary = account.failing(at(30)).first().map(|it| (it.summary.count, it.summary.successes));
+        assert_eq!(summary, expected, "{subject:?}, {failure:?}, {rooms}, {attempts}");
         assert_eq!(account.failing(at(630)), []);
     }
 }
@@ -73,7 +77,7 @@ fn single_failure_is_noted_unless_the_step_has_just_worked() {
 
     assert_eq!(account.failing(at(59)), []);
     assert_eq!(
-        account.failing(at(60))[0].verdict,
+        account.failing(at(60))[0].summary,
         FailureSummary { failure: WRONG_TOKEN, count: 1, successes: 0, is_conclusive: false }
     );
 }
@@ -92,7 +96,7 @@ fn verdict_ends_with_a_success_with_a_known_outage_or_with_time() {
     assert_eq!(repaired.failing(at(300)), []);
     assert_eq!(repaired.recent(Step::WebSocket, at(300)), Counts { attempts: 4, failures: 3 });
 
-    failing.excuse(|_, failure| failure.suggests_outage());
+    failing.remove_explained(|_, failure| failure.suggests_outage());
     assert_eq!(failing.failing(at(1)), []);
 }
 

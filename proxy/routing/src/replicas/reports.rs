@@ -160,7 +160,7 @@ impl Reports {
         self.0.lock().evacuating = take_fitting(&mut shards.into_iter().peekable());
     }
 
-    pub fn another_evacuates(&self, shard: &ShardName) -> bool {
+    pub fn is_evacuated_by_peer(&self, shard: &ShardName) -> bool {
         self.0.lock().peers.values().any(|peer| peer.evacuating.contains(shard))
     }
 

@@ -62,8 +62,8 @@ impl ClusterHandle {
 
         loop {
             let arrived = self.statuses.arrived.notified();
-            let Some(last_heard) = self.statuses.last_heard_without_refresh(requested) else { return };
-            let _ = tokio::time::timeout_at((last_heard + SILENCE_TIMEOUT).into(), arrived).await;
+            let Some(last_received) = self.statuses.last_received_without_refresh(requested) else { return };
+            let _ = tokio::time::timeout_at((last_received + SILENCE_TIMEOUT).into(), arrived).await;
         }
     }
 
@@ -84,7 +84,7 @@ impl ClusterHandle {
 
 impl Statuses {
     /// Returns the time of the latest status from a responsive replica that has not refreshed since `requested`.
-    fn last_heard_without_refresh(&self, requested: Option<Instant>) -> Option<Instant> {
+    fn last_received_without_refresh(&self, requested: Option<Instant>) -> Option<Instant> {
         let peers = self.peers.lock();
         let awaited = peers.values().filter(|peer| peer.refreshed < requested && peer.time.elapsed() < SILENCE_TIMEOUT);
         awaited.map(|peer| peer.time).max()

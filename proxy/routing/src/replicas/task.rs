@@ -155,7 +155,7 @@ impl Task {
                     Some(command) => self.handle_command(command),
                     None => return,
                 },
-                Ok(shard) = confirmed_failures.recv() => self.handle(Input::Doubted(shard)),
+                Ok(shard) = confirmed_failures.recv() => self.handle(Input::CheckFailed(shard)),
                 _ = tick.tick() => {
                     if turn % TICKS_PER_REPORT == 0 {
                         self.report();
@@ -172,10 +172,10 @@ impl Task {
             Command::PlaceRoom { key, preference, reply } => {
                 self.tickets += 1;
                 self.waiting.insert(self.tickets, reply);
-                self.handle(Input::Wanted { key, ticket: self.tickets, wish: preference });
+                self.handle(Input::RoomRequest { key, ticket: self.tickets, preference });
             }
-            Command::Override { order, ack } => {
-                self.handle(Input::Ordered(order));
+            Command::Override { input, ack } => {
+                self.handle(Input::Override(input));
                 // Ignore a send error: the operator may have disconnected.
                 let _ = ack.send(());
             }

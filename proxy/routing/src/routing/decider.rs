@@ -28,7 +28,8 @@ pub enum Query {
     /// Returns the room's shard, pinning the room if necessary.
     Pin(RoomKey),
     /// Returns the shard that should serve the room's page.
-    Look(RoomKey),
+    #[serde(rename = "Look")]
+    Preview(RoomKey),
 }
 
 /// The room's shard, or the reason why it cannot be placed.

@@ -56,7 +56,11 @@ impl Routing {
     /// See [`OverrideError`].
     pub async fn apply_override(&self, input: ShardInput) -> Result<Vec<ShardEvent>, OverrideError> {
         if let Some(cluster) = &self.cluster {
-            return if cluster.order(input).await { Ok(Vec::new()) } else { Err(OverrideError::HandOverInProgress) };
+            return if cluster.apply_override(input).await {
+                Ok(Vec::new())
+            } else {
+                Err(OverrideError::HandOverInProgress)
+            };
         }
 
         let _deciding = self.decider.decide().ok_or(OverrideError::HandOverInProgress)?;

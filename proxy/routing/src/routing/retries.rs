@@ -53,7 +53,7 @@ impl Routing {
     /// Returns whether the room's next request would go to a different shard.
     pub fn has_left(&self, room: RoomKey, shard: ShardId) -> bool {
         let now = self.clock.now();
-        match self.router.look(room, now) {
+        match self.router.peek(room, now) {
             Route::Awaited(_) if self.router.is_contested(room, now) => false,
             Route::Pinned(at) | Route::Awaited(at) => at != shard,
             Route::Lost(_) => self.router.any(0, None).is_some_and(|other| other != shard),
@@ -80,7 +80,7 @@ impl Routing {
             _ if routed.service.is_some() || routed.is_bound => return None,
             (PinOutcome::Found, _) => return None,
             (PinOutcome::Previewed, Some(key))
-                if is_up && self.router.look(key, self.clock.now()) != Route::Unknown =>
+                if is_up && self.router.peek(key, self.clock.now()) != Route::Unknown =>
             {
                 return None;
             }

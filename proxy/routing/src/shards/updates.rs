@@ -374,7 +374,7 @@ fn forget_earlier_shards(updates: &ShardUpdates, clock: Clock) -> impl Fn(Vec<(S
             at,
             by: ReplicaId(0),
         });
-        updates.publish(&updates.router.order_all(cleared, clock.now()));
+        updates.publish(&updates.router.merge_overrides(cleared, clock.now()));
     }
 }
 

@@ -80,7 +80,7 @@ impl OverrideStore {
                         tracing::info!(target: super::LOG_TARGET, shard = %stored.shard, state, weight, "operator override restored");
                     }
                     // No shard has been discovered yet, so there are no events to publish.
-                    self.router.order(stored, now);
+                    self.router.merge_override(stored, now);
                 }
             }
             Err(error) => {
@@ -94,7 +94,7 @@ impl OverrideStore {
             }
         }
 
-        self.state.lock().await.saved = Some(self.router.orders());
+        self.state.lock().await.saved = Some(self.router.overrides());
     }
 
     /// Allows writes.
@@ -124,7 +124,7 @@ impl OverrideStore {
     /// Writes the file if the overrides have changed. A failure is logged and counted.
     pub async fn save(self: &Arc<Self>) -> io::Result<()> {
         let mut state = Arc::clone(&self.state).lock_owned().await;
-        let content = Content { overrides: self.router.orders() };
+        let content = Content { overrides: self.router.overrides() };
         if !self.is_enabled() || state.saved.as_ref() == Some(&content.overrides) {
             return Ok(());
         }

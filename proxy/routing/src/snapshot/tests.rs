@@ -320,7 +320,7 @@ async fn overrides_are_written_only_while_enabled_and_a_failed_write_is_retried(
     assert_eq!(fixture.metrics.snapshot.writes.get(Success::Error).get(), 1);
     fs::remove_dir(&blocker).unwrap();
     store.save().await.unwrap();
-    assert_eq!(fixture.restore_overrides().await.0.orders(), router.orders());
+    assert_eq!(fixture.restore_overrides().await.0.overrides(), router.overrides());
 }
 
 #[tokio::test]
@@ -331,10 +331,10 @@ async fn stored_overrides_keep_their_timestamps_and_a_corrupt_file_is_set_aside(
     fs::write(&path, stored).unwrap();
     let (state, by) = (Some(ShardState::Down), ReplicaId(9));
     let expected = ShardOverride { shard: name("a"), state, weight: Some(7), at: Timestamp(5), by };
-    assert_eq!(fixture.restore_overrides().await.0.orders(), [expected]);
+    assert_eq!(fixture.restore_overrides().await.0.overrides(), [expected]);
 
     fs::write(&path, &stored[..40]).unwrap();
-    assert_eq!(fixture.restore_overrides().await.0.orders(), []);
+    assert_eq!(fixture.restore_overrides().await.0.overrides(), []);
     assert!(matches!(&fixture.files()[..], [only] if only.starts_with("pins.overrides.damaged-")));
 }
 

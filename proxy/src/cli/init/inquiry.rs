@@ -52,7 +52,7 @@ pub(super) struct Inquiry {
     pub(super) attempts: Vec<Attempt>,
 }
 
-pub(super) async fn ask(options: &Init) -> Result<Site, InitError> {
+pub(super) async fn inspect_site(options: &Init) -> Result<Site, InitError> {
     let checked = Config::parse(&template::for_inquiry(options), Path::new(""))?;
     let jitsi = checked.config.jitsi.unwrap_or_default();
 

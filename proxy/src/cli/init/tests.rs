@@ -81,7 +81,7 @@ fn refused_argument_is_shown_in_its_correct_form() {
 
 #[tokio::test]
 async fn shard_that_would_be_the_proxy_itself_is_refused() {
-    let error = inquiry::ask(&options("meet.example.org Meet.example.org")).await.err().unwrap();
+    let error = inquiry::inspect_site(&options("meet.example.org Meet.example.org")).await.err().unwrap();
     assert!(error.to_string().contains("will lead to the proxy"), "{error}");
 
     let options = options("meet.example.org 10.0.0.11 --acme a@example.org");

@@ -64,7 +64,7 @@ fn step_view(recorder: &JoinRecorder, step: Step, is_checked: bool) -> StepView 
     let account = recorder.account.lock();
     let recent = account.recent(step, now);
 
-    let is_failing = account.failing(now).iter().any(|it| it.subject.step() == step && it.verdict.is_conclusive);
+    let is_failing = account.failing(now).iter().any(|it| it.subject.step() == step && it.summary.is_conclusive);
     let state = if is_failing {
         StepState::Failing
     } else if recent.attempts > recent.failures {

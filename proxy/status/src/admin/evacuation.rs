@@ -137,7 +137,7 @@ impl Evacuations {
 /// not count for a shard that is in service.
 pub(super) fn runs_elsewhere(routing: &Routing, shard: &Shard) -> bool {
     let Some(cluster) = &routing.cluster else { return false };
-    !is_in_service(shard) && cluster.reports().another_evacuates(&shard.name)
+    !is_in_service(shard) && cluster.reports().is_evacuated_by_peer(&shard.name)
 }
 
 /// Returns the number of connected replicas, and the number of their tunnels to the shard.

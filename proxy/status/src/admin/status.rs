@@ -175,7 +175,7 @@ impl Monitor {
         };
 
         let mut account = counters.joining.account.lock();
-        account.excuse(|subject, failure| facts.explains(&state.settings.load(), subject, failure));
+        account.remove_explained(|subject, failure| facts.explains(&state.settings.load(), subject, failure));
         let now = Clock::wall();
         ShardFacts { failing: account.failing(now), awaits_media: account.awaits_media(now), ..facts }
     }

@@ -197,10 +197,10 @@ impl Incidents {
 
     pub(super) fn findings(&self, is_standalone: bool) -> impl Iterator<Item = Finding> {
         // A failure that lasts has its own finding, to which this one adds only the losses.
-        let is_news = |incident: &&Incident| incident.ended.is_some() || incident.has_losses();
+        let is_reportable = |incident: &&Incident| incident.ended.is_some() || incident.has_losses();
         let cure = "If you did not restart the shard, check its logs and 'ctl events'. This is shown for an hour.";
 
-        let incidents = self.list.iter().filter(is_news);
+        let incidents = self.list.iter().filter(is_reportable);
         incidents.map(move |it| Info.finding("incident", it.describe(is_standalone), cure).about(&it.shard))
     }
 }

@@ -29,7 +29,7 @@ const PRIVATE_ADDRESS_CURE: &str = "If participants cannot reach that private ad
 pub(super) fn check_shard(facts: &ShardFacts<'_>) -> impl Iterator<Item = Finding> {
     facts.failing.iter().map(|failing| {
         let finding = match &failing.bridge {
-            Some(bridge) if failing.verdict.is_conclusive => media(facts, bridge, failing.verdict.count),
+            Some(bridge) if failing.summary.is_conclusive => media(facts, bridge, failing.summary.count),
             _ => finding(failing),
         };
         if failing.is_outage { Finding { is_shard_fault: true, ..finding.with_severity(Critical) } } else { finding }
@@ -73,8 +73,8 @@ pub(super) fn check_misrouted(facts: &ShardFacts<'_>) -> Option<Finding> {
     Some(Warning.finding("split", cause, cure).causing(Gap::Bypass).if_it_lasts(MISROUTED_DELAY))
 }
 
-pub(super) fn finding(&Failing { subject, verdict, .. }: &Failing) -> Finding {
-    let FailureSummary { failure, count, successes, is_conclusive } = verdict;
+pub(super) fn finding(&Failing { subject, summary, .. }: &Failing) -> Finding {
+    let FailureSummary { failure, count, successes, is_conclusive } = summary;
     let (result, cure) = explain(subject, failure);
     let attempts = attempts(subject);
 

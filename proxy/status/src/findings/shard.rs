@@ -25,7 +25,7 @@ pub(super) fn check(site: &Facts<'_>, found: &mut Vec<Finding>) {
     let has_working_shard = site.shards.iter().any(ShardFacts::works);
 
     for facts in &site.shards {
-        let is_replaced = has_working_shard && !keeps_people_out(facts);
+        let is_replaced = has_working_shard && !blocks_participants(facts);
 
         for mut finding in check_one(site.settings, facts, site.process.now_ms) {
             if is_replaced && finding.is_shard_fault && finding.view.severity == Critical {
@@ -37,7 +37,7 @@ pub(super) fn check(site: &Facts<'_>, found: &mut Vec<Finding>) {
 }
 
 /// Returns whether running calls keep rooms on a faulty shard, so that further participants cannot join them.
-fn keeps_people_out(facts: &ShardFacts<'_>) -> bool {
+fn blocks_participants(facts: &ShardFacts<'_>) -> bool {
     let ends_calls = facts.assessment.as_ref().is_some_and(|it| it.stops_meetings());
     let has_calls = facts.tunnels > 0 || facts.has_own_calls;
     has_calls && facts.shard.only_carries_calls() && !ends_calls
@@ -92,7 +92,7 @@ fn check_one(settings: &Settings, facts: &ShardFacts<'_>, now_ms: i64) -> impl I
 /// Reports a problem with the shard's state, unless the meeting check or its slowness has caused that state.
 fn check_state(settings: &Settings, facts: &ShardFacts<'_>) -> Option<Finding> {
     let shard = facts.shard;
-    let is_outvoted = shard.votes.is_some_and(|votes| !votes.say_down());
+    let is_outvoted = shard.votes.is_some_and(|votes| !votes.has_down_majority());
     let state = || format!("the shard is {}: {}", shard.state.as_str(), shard.why);
 
     Some(match (&shard.check_problem, shard.health) {
@@ -114,7 +114,7 @@ fn check_state(settings: &Settings, facts: &ShardFacts<'_>) -> Option<Finding> {
             Warning.finding("not_listed", cause, cure).after(SETTLING_DELAY)
         }
         _ if shard.is_withdrawn() => {
-            let cure = match (shard.operator, shard.ordered_weight) {
+            let cure = match (shard.operator, shard.override_weight) {
                 (Some(_), Some(0)) => {
                     "To give it new rooms again, run 'ctl ready SHARD' and 'ctl weight SHARD configured'."
                 }

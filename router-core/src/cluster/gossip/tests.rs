@@ -52,7 +52,7 @@ fn tunnel_counts_of_all_replicas_are_added() {
     let mut cluster = replica(3);
     cluster.handle(Input::Tunnels(vec![(name(0), 1), (name(1), 2)]), START);
     let shards = [(1, 10), (2, 20)].map(|(n, tunnels)| ShardReport { shard: name(n), down: false, tunnels }).into();
-    let status = Status { is_continued: false, state: ReplicaState::Ready, shards, orders: Vec::new() };
+    let status = Status { is_continued: false, state: ReplicaState::Ready, shards, overrides: Vec::new() };
     cluster.handle(Input::Received { from: PEER, message: Message::Status(status) }, START);
     assert_eq!(cluster.tunnels_by_shard(), [(name(0), 1), (name(1), 12), (name(2), 20)].into());
 }
@@ -68,12 +68,12 @@ fn status_and_overrides_of_the_most_shards_with_the_longest_names_arrive() {
     sender.handle(Input::Tunnels(names().map(|name| (name, 1)).collect()), START);
     let drained =
         |shard| ShardOverride { shard, state: Some(ShardState::Draining), weight: Some(2), at: START, by: PEER };
-    sender.router.order_all(names().map(drained), START);
+    sender.router.merge_overrides(names().map(drained), START);
 
     for message in sender.status_messages(START) {
         let message = Message::decode(&message.encode()).unwrap();
         receiver.handle(Input::Received { from: PEER, message }, START);
     }
     assert_eq!(receiver.tunnels_by_shard().len(), MAX_SHARD_NAMES);
-    assert_eq!(receiver.router.orders(), sender.router.orders());
+    assert_eq!(receiver.router.overrides(), sender.router.overrides());
 }

@@ -74,7 +74,7 @@ impl RoundTrips {
     }
 
     /// Scales one of foca's timeouts to the round-trip time of the most distant replica.
-    pub(super) fn scaled(&self, time: Duration) -> Duration {
+    pub(super) fn scale_timeout(&self, time: Duration) -> Duration {
         scale_to(self.farthest, time)
     }
 }

@@ -95,7 +95,7 @@ impl Members {
 
         self.token = runtime.token.unwrap_or(self.token);
         for (timer, after) in runtime.timers {
-            let after = if awaits_response(&timer) { self.round_trips.scaled(after) } else { after };
+            let after = if awaits_response(&timer) { self.round_trips.scale_timeout(after) } else { after };
             self.timers.add(timer, after);
         }
         for (to, datagram) in runtime.sends {
@@ -113,10 +113,10 @@ impl Members {
     /// Updates the round-trip time from a response. If the timeouts grow, running timers are extended in proportion.
     pub(super) fn measure_round_trip(&mut self, from: ReplicaId, mut datagram: &[u8]) {
         let Ok(header) = Codec.decode_header(&mut datagram) else { return };
-        let before = self.round_trips.scaled(SUSPICION_TIMEOUT);
+        let before = self.round_trips.scale_timeout(SUSPICION_TIMEOUT);
         let Some(round_trip) = self.round_trips.received(from, &header.message, self.timers.now()) else { return };
 
-        let after = self.round_trips.scaled(SUSPICION_TIMEOUT);
+        let after = self.round_trips.scale_timeout(SUSPICION_TIMEOUT);
         if after > before {
             self.timers.scale(after.as_secs_f64() / before.as_secs_f64(), awaits_response);
         }

@@ -57,7 +57,7 @@ impl Message {
                 writer.u8(2);
                 writer.status(status);
             }
-            Self::Claim { id, key, relayed, wish: preference } => {
+            Self::Claim { id, key, relayed, preference } => {
                 writer.u8(if preference.is_some() { 20 } else { 3 });
                 writer.u32(*id);
                 writer.key(*key);
@@ -139,13 +139,13 @@ impl Message {
                 writer.key(*key);
                 writer.name(shard);
             }
-            Self::Doubt(shard) => {
+            Self::FailureReport(shard) => {
                 writer.u8(23);
                 writer.name(shard);
             }
-            Self::Weights(orders) => {
+            Self::Overrides(overrides) => {
                 writer.u8(22);
-                writer.list(orders, |writer, shard_override| {
+                writer.list(overrides, |writer, shard_override| {
                     writer.shard_override(shard_override);
                     writer.option(shard_override.weight, Writer::u16);
                 });
@@ -175,7 +175,7 @@ impl Message {
                     return Err(DecodeError::Value { field: "reserved", value: 1 });
                 }
                 let preference = if kind == 20 { Some(reader.preference()?) } else { None };
-                Self::Claim { id, key, relayed, wish: preference }
+                Self::Claim { id, key, relayed, preference }
             }
             4 => Self::Granted { id: reader.u32()?, pin: reader.pin()? },
             5 => Self::Refused { id: reader.u32()?, why: reader.claim_refusal()? },
@@ -199,11 +199,11 @@ impl Message {
             18 => Self::Goodbye,
             19 => Self::SnapshotPins(reader.pins()?),
             21 => Self::Page { key: reader.key()?, shard: reader.name()? },
-            22 => Self::Weights(reader.list(18, |reader| {
+            22 => Self::Overrides(reader.list(18, |reader| {
                 let shard_override = reader.shard_override()?;
                 Ok(ShardOverride { weight: reader.option(Reader::u16)?, ..shard_override })
             })?),
-            23 => Self::Doubt(reader.name()?),
+            23 => Self::FailureReport(reader.name()?),
             value => return Err(DecodeError::Value { field: "message", value }),
         };
 

@@ -15,13 +15,14 @@ impl Message {
         let parts = divide(reports, REPORT_BYTES, |report| &report.shard);
         let count = parts.len();
 
-        let part = move |(shards, number)| Status { is_continued: number < count, state, shards, orders: Vec::new() };
+        let part =
+            move |(shards, number)| Status { is_continued: number < count, state, shards, overrides: Vec::new() };
         parts.into_iter().zip(1..).map(part).map(Self::Status)
     }
 
     pub(in crate::cluster) fn overrides(overrides: Vec<ShardOverride>) -> Vec<Self> {
         let parts = divide(overrides, OVERRIDE_BYTES, |shard_override| &shard_override.shard);
-        parts.into_iter().filter(|part| !part.is_empty()).map(Self::Weights).collect()
+        parts.into_iter().filter(|part| !part.is_empty()).map(Self::Overrides).collect()
     }
 }
 

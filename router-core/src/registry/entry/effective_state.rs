@@ -65,7 +65,7 @@ impl ShardRecord {
     fn failure(&self, votes: Option<Votes>) -> Option<String> {
         match (votes, self.local_failure()) {
             (None, own) => own,
-            (Some(votes), _) if !votes.say_down() => None,
+            (Some(votes), _) if !votes.has_down_majority() => None,
             (Some(votes), Some(own)) => Some(format!("{votes}; on this replica: {own}")),
             (Some(votes), None) => Some(votes.to_string()),
         }
@@ -122,11 +122,15 @@ impl ShardRecord {
 
     /// Returns whether the shard would accept new rooms if no other shard were in a better condition. If only this
     /// replica cannot reach it to verify its login, the other replicas place those rooms.
-    pub(in crate::registry) fn is_in_service(&self, order: Option<&ShardOverride>, votes: Option<Votes>) -> bool {
-        let weight = self.effective_weight(order.and_then(|order| order.weight));
-        let verdicts = self.verdicts(order.and_then(|order| order.state), weight);
+    pub(in crate::registry) fn is_in_service(
+        &self,
+        shard_override: Option<&ShardOverride>,
+        votes: Option<Votes>,
+    ) -> bool {
+        let weight = self.effective_weight(shard_override.and_then(|it| it.weight));
+        let verdicts = self.verdicts(shard_override.and_then(|it| it.state), weight);
 
-        let checks_fail = votes.map_or_else(|| self.health() == ShardState::Down, Votes::say_down);
+        let checks_fail = votes.map_or_else(|| self.health() == ShardState::Down, Votes::has_down_majority);
         let agent_fails = self.agent.as_ref().is_some_and(|agent| agent.down.is_some());
         let is_withheld = self.is_unverified() && !self.is_outvoted();
         !checks_fail && !agent_fails && !is_withheld && verdicts.iter().all(|(state, _)| *state == ShardState::Ready)
@@ -134,9 +138,9 @@ impl ShardRecord {
 
     /// Builds the shard's snapshot. The strictest state wins, and `why` lists all reasons for that state.
     pub(in crate::registry) fn view(&self, shard_override: Option<&ShardOverride>, votes: Option<Votes>) -> Shard {
-        let operator = shard_override.and_then(|shard_override| shard_override.state);
-        let ordered_weight = shard_override.and_then(|shard_override| shard_override.weight);
-        let weight = self.effective_weight(ordered_weight);
+        let operator = shard_override.and_then(|it| it.state);
+        let override_weight = shard_override.and_then(|it| it.weight);
+        let weight = self.effective_weight(override_weight);
         let mut verdicts = self.verdicts(operator, weight);
         let set_down = verdicts.iter().any(|v| v.0 == ShardState::Down);
 
@@ -171,7 +175,7 @@ impl ShardRecord {
 
         let awaited_until = match (&self.absence, votes) {
             _ if operator == Some(ShardState::Down) => Timestamp(0),
-            (Some(_), Some(votes)) if self.addresses.is_empty() && votes.say_down() => Timestamp(0),
+            (Some(_), Some(votes)) if self.addresses.is_empty() && votes.has_down_majority() => Timestamp(0),
             // Another replica has discovered the shard, so this replica is expected to discover it too. Rooms wait
             // without a deadline.
             (Some(_), Some(_)) if self.addresses.is_empty() => Timestamp(u64::MAX),
@@ -195,7 +199,7 @@ impl ShardRecord {
             name: self.name.clone(),
             addresses: Arc::clone(&self.addresses),
             weight,
-            ordered_weight,
+            override_weight,
             state,
             discovery: self.discovery,
             operator,

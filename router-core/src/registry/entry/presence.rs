@@ -116,10 +116,10 @@ impl ShardRecord {
     /// because other replicas may still be routing rooms to it.
     pub(in crate::registry) fn is_removable(&self, now: Timestamp, votes: Option<Votes>) -> bool {
         let Some(absence) = &self.absence else { return false };
-        let is_removed_everywhere = absence.is_deliberate && !votes.is_some_and(Votes::some_say_up);
+        let is_removed_everywhere = absence.is_deliberate && !votes.is_some_and(Votes::has_up_vote);
         let is_unused = absence.in_use_until <= now || is_removed_everywhere;
 
-        absence.until <= now && is_unused && votes.is_none_or(Votes::say_down)
+        absence.until <= now && is_unused && votes.is_none_or(Votes::has_down_majority)
     }
 
     /// Returns this replica's vote: `true` if the shard is down or removed. Returns `None` if the shard is known

@@ -29,7 +29,7 @@ fn inputs_that_change_nothing_do_not_rebuild_the_view() {
     fixture.list("dns", &SHARDS.map(|shard| spec(shard, 80)));
     fixture.list("empty", &[]);
     fixture.input(ShardInput::Tick);
-    fixture.registry.order_all(fixture.registry.orders(), Timestamp(fixture.now));
+    fixture.registry.merge_overrides(fixture.registry.overrides(), Timestamp(fixture.now));
     assert!(Arc::ptr_eq(&view, &fixture.registry.view()));
     fixture.probe("b", ProbeKind::Tcp, true);
     assert_eq!(SHARDS.map(|shard| fixture.state(shard)), [Ready, Ready, Down]);

@@ -46,7 +46,7 @@ fn step(fixture: &mut Fixture, input: &ShardInput) -> (Route, ShardState, u32, S
     fixture.router.handle_all([input.clone(), ShardInput::Tick], fixture.now);
 
     let shard = fixture.router.shards().by_name("a").cloned().unwrap();
-    (fixture.router.look(key(1), fixture.now), shard.state, shard.weight, shard.why)
+    (fixture.router.peek(key(1), fixture.now), shard.state, shard.weight, shard.why)
 }
 
 #[test]

@@ -115,7 +115,7 @@ fn concurrent_operations_keep_counters_consistent() {
                 7 => _ = router.seen(key, 1, now, now),
                 8 => _ = router.used_since(key.group(), now),
                 9 => _ = router.pins_of_leaves(7, &[7], now),
-                10 => _ = router.opinions(now),
+                10 => _ = router.local_votes(now),
                 _ => {
                     if let Ok(decision) = router.decide(key, now, &[], None) {
                         _ = router.route(key, now);

@@ -11,8 +11,8 @@ const MINUTE: Duration = Duration::from_secs(60);
 /// Returns the preference of a request for `release`. An empty string selects no release.
 fn preference_for(fixture: &Fixture, n: u64, release: &str) -> Option<Preference> {
     let requested = if release.is_empty() { None } else { label(release) };
-    let releases = Releases { asked: requested, tenant: None };
-    fixture.router.wish(key(n), &RoomName::new("", "x"), &releases, fixture.now)
+    let releases = Releases { requested, tenant: None };
+    fixture.router.preference_for_room(key(n), &RoomName::new("", "x"), &releases, fixture.now)
 }
 
 /// Simulates a page load and returns the shard that serves it.
@@ -74,7 +74,7 @@ fn page_load_is_announced_once_a_minute() {
     assert!(loaded(&fixture, 1, b), "the page load is announced again after a minute");
     // Page loads announced by another replica also apply.
     for (n, shard) in [(10, "a"), (11, "b")] {
-        fixture.router.page_elsewhere(key(n), &name(shard), fixture.now);
+        fixture.router.page_loaded_by_peer(key(n), &name(shard), fixture.now);
         assert_eq!(open(&fixture, n, ""), fixture.id(shard));
     }
 }

@@ -31,8 +31,8 @@ pub(super) fn probe(fixture: &Fixture, shard: &str, ok: bool) {
 }
 
 fn local_vote(fixture: &Fixture, shard: &str) -> Option<(bool, u32)> {
-    let opinions = fixture.router.opinions(fixture.now);
-    let found: Vec<_> = opinions.into_iter().filter(|(known, ..)| *known == name(shard)).collect();
+    let votes = fixture.router.local_votes(fixture.now);
+    let found: Vec<_> = votes.into_iter().filter(|(known, ..)| *known == name(shard)).collect();
     assert!(found.len() <= 1);
     found.first().map(|&(_, down, rooms)| (down, rooms))
 }

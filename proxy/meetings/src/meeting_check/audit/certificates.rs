@@ -113,7 +113,7 @@ async fn resolve(host: &str, port: u16) -> io::Result<(ServerName<'static>, Vec<
 
 async fn test_turn(target: Target<'_>, address: SocketAddr, name: &ServerName<'static>) -> TurnResult {
     match read_chain(&Connector::default(), address, name.clone()).await {
-        Ok(chain) => judge(&chain, name).unwrap_or(TurnResult::WrongName),
+        Ok(chain) => check_chain(&chain, name).unwrap_or(TurnResult::WrongName),
         Err(error) if error.kind() == ErrorKind::InvalidData => TurnResult::Failed(error),
         Err(error) if error.kind() == ErrorKind::ConnectionRefused && is_of_site(address.ip(), target.addresses) => {
             TurnResult::Failed(error)
@@ -132,7 +132,7 @@ fn is_of_site(address: IpAddr, of_shard: &[SocketAddr]) -> bool {
 }
 
 /// Returns `None` if the certificate is not for `name`.
-fn judge(chain: &[CertificateDer<'_>], name: &ServerName<'_>) -> Option<TurnResult> {
+fn check_chain(chain: &[CertificateDer<'_>], name: &ServerName<'_>) -> Option<TurnResult> {
     let (leaf, intermediates) = chain.split_first()?;
     verify_server_name(&ParsedCertificate::try_from(leaf).ok()?, name).ok()?;
 

@@ -85,7 +85,7 @@ fn occupant_of_an_open_room_rejoins() {
         vec![moderation("av.test", "audio", true), moderation("av.test", "audio", false)],
         vec![Step::Shard(format!("<message from='{ROOM}/other'><body>{long}</body></message>"))],
     ] {
-        assert_eq!(play(in_open_room(), &steps).verdict(|_| true), MoveAction::Rejoin(ROOM), "{steps:?}");
+        assert_eq!(play(in_open_room(), &steps).move_action(|_| true), MoveAction::Rejoin(ROOM), "{steps:?}");
     }
 }
 
@@ -106,7 +106,7 @@ fn nothing_that_another_participant_types_or_shows_causes_a_reload() {
             format!("<message from='polls.test'><json-message>{json}</json-message></message>"),
         ] {
             let observer = play(in_open_room(), &[Step::Shard(stanza.clone())]);
-            assert_eq!(observer.verdict(|_| true), MoveAction::Rejoin(ROOM), "{stanza:.300}");
+            assert_eq!(observer.move_action(|_| true), MoveAction::Rejoin(ROOM), "{stanza:.300}");
         }
     }
 }
@@ -134,13 +134,13 @@ fn any_protection_or_doubt_causes_a_reload() {
         vec![sent_presence(&"x".repeat(MAX_MESSAGE_BYTES))],
         vec![sent_presence(&"<a>".repeat(10_000))],
     ] {
-        assert!(matches!(play(in_open_room(), &steps).verdict(|_| true), MoveAction::Reload(_)), "{steps:?}");
+        assert!(matches!(play(in_open_room(), &steps).move_action(|_| true), MoveAction::Reload(_)), "{steps:?}");
     }
 
     for frames in [b"\xc1\x01x", b"\x81\x7e\x01"] {
         let mut observer = in_open_room();
         observer.scan_client(frames);
-        assert!(matches!(observer.verdict(|_| true), MoveAction::Reload(_)), "{frames:?}");
+        assert!(matches!(observer.move_action(|_| true), MoveAction::Reload(_)), "{frames:?}");
     }
 }
 
@@ -156,7 +156,7 @@ fn evidence_has_the_fields_of_release_0_4_0() {
     prompted["prompted"] = true.into();
     for state in [released, prompted] {
         let evidence: Evidence = serde_json::from_value(state).unwrap();
-        assert!(evidence.has_script() && evidence.verdict(|_| true) == MoveAction::Rejoin(ROOM));
+        assert!(evidence.has_script() && evidence.move_action(|_| true) == MoveAction::Rejoin(ROOM));
     }
 }
 
@@ -165,7 +165,7 @@ fn recorder_leaves_any_room() {
     for steps in
         [vec![sent_presence("<stats-id>jibri</stats-id>")], vec![sent_presence("<session_id>1</session_id>"), change()]]
     {
-        assert_eq!(play(in_open_room(), &steps).verdict(|_| true), MoveAction::Leave(ROOM, Reason::Recorder));
+        assert_eq!(play(in_open_room(), &steps).move_action(|_| true), MoveAction::Leave(ROOM, Reason::Recorder));
     }
 }
 
@@ -183,11 +183,11 @@ fn evidence_survives_a_resumption_only_without_a_gap() {
         let (key, state) = Observer { shard_failed, ..in_open_room() }.suspend().unwrap();
         let steps = [Step::Client(format!("<resume {request}/>")), Step::Shard(response.into())];
         let observer = play(Observer::resuming(key, &state), &steps);
-        assert_eq!(observer.verdict(|_| true) == MoveAction::Rejoin(ROOM), rejoins, "{steps:?}, {shard_failed}");
+        assert_eq!(observer.move_action(|_| true) == MoveAction::Rejoin(ROOM), rejoins, "{steps:?}, {shard_failed}");
 
         // Later stanzas do not reveal whether moderation was enabled during a gap.
         let observer = play(observer, &[own_presence(ROOM, ""), open(ROOM)]);
-        assert_eq!(observer.verdict(|_| true) == MoveAction::Rejoin(ROOM), rejoins, "{steps:?}, {shard_failed}");
+        assert_eq!(observer.move_action(|_| true) == MoveAction::Rejoin(ROOM), rejoins, "{steps:?}, {shard_failed}");
     }
 }
 
@@ -211,7 +211,7 @@ fn protected_room_is_rejoined_only_with_the_rules_that_the_module_announced_last
         (false, vec![inside(), rules("mallory@meet.test/x", "kept", "")]),
     ] {
         let observer = play(Observer::default(), &steps);
-        assert_eq!(observer.verdict(|id| id == "kept") == MoveAction::Rejoin(ROOM), rejoins, "{steps:?}");
+        assert_eq!(observer.move_action(|id| id == "kept") == MoveAction::Rejoin(ROOM), rejoins, "{steps:?}");
     }
 }
 
@@ -243,7 +243,7 @@ fn forged_or_unreadable_stanza_lifts_no_protection() {
         vec![edited(leaves(), "</x>", &format!("</x>{long}"))],
         vec![Step::Client(format!("<unknown>{long}</unknown>"))],
     ] {
-        assert!(matches!(play(in_open_room(), &steps).verdict(|_| true), MoveAction::Reload(_)), "{steps:?}");
+        assert!(matches!(play(in_open_room(), &steps).move_action(|_| true), MoveAction::Reload(_)), "{steps:?}");
     }
 }
 
@@ -253,7 +253,7 @@ fn client_reloads_while_a_message_is_in_transit() {
     receiving.scan_shard(&text_frame("<message/>")[..5]);
 
     for observer in [receiving, Observer { awaits_ack: true, ..in_open_room() }] {
-        assert!(matches!(observer.verdict(|_| true), MoveAction::Reload(_)), "{observer:?}");
+        assert!(matches!(observer.move_action(|_| true), MoveAction::Reload(_)), "{observer:?}");
     }
 }
 
@@ -286,7 +286,11 @@ fn declared_rules_bridge_a_gap_only_if_the_room_keeps_them() {
 
             let observer = play(observer, &later);
             assert!(observer.evidence.has_script());
-            assert_eq!(observer.verdict(|id| id == kept) == MoveAction::Rejoin(ROOM), rejoins, "{response}, {later:?}");
+            assert_eq!(
+                observer.move_action(|id| id == kept) == MoveAction::Rejoin(ROOM),
+                rejoins,
+                "{response}, {later:?}"
+            );
         }
     }
 }

@@ -94,7 +94,7 @@ async fn shard_has_only_the_overrides_that_were_set_after_its_creation() {
     let drain = |at| {
         let state = Some(ShardState::Draining);
         let drain = ShardOverride { shard: fixtures::name("a"), state, weight: Some(0), at, by: ReplicaId(7) };
-        routing.router.order(drain, routing.clock.now());
+        routing.router.merge_override(drain, routing.clock.now());
     };
     let takes_rooms = || routing.router.shards().by_name("a").unwrap().takes_rooms();
 

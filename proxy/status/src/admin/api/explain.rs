@@ -60,7 +60,10 @@ pub(in crate::admin) async fn explain(
     let found = state.routing.router.lookup(room.key, now);
     let router = &state.routing.router;
 
-    let prefers = room.name.as_ref().and_then(|name| router.wish(room.key, name, &router.usual_releases(name), now));
+    let prefers = room
+        .name
+        .as_ref()
+        .and_then(|name| router.preference_for_room(room.key, name, &router.usual_releases(name), now));
     let candidates = router.candidates(room.key, prefers.as_ref());
     let pinned = found.as_ref().map(|view| &view.pin.shard);
     let preview = router.preview(room.key, now, || prefers.clone()).and_then(|id| shards.name(id)).cloned();

@@ -108,7 +108,7 @@ pub(super) fn check_move(shards: &ShardSet, from: Option<&ShardName>, to: &Shard
     let works = target.health != ShardState::Down && target.fitness.allows_meetings() && !target.is_lost();
     let cure = if works && target.operator.is_some() {
         format!("clear the override with 'ctl ready {to}'")
-    } else if works && target.ordered_weight == Some(0) {
+    } else if works && target.override_weight == Some(0) {
         format!("restore its weight with 'ctl weight {to} configured'")
     } else if works && target.slowness().is_some() && !target.is_withdrawn() {
         "wait until it is no longer slow".into()

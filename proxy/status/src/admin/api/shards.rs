@@ -49,7 +49,7 @@ fn view_with_tunnels(state: &AdminState, shard: &Shard, tunnels: usize) -> Shard
         health: shard.health.as_str().into(),
         agent: shard.agent.as_ref().map(agent_view),
         weight: Some(shard.weight),
-        operator_weight: shard.ordered_weight,
+        operator_weight: shard.override_weight,
         addresses: Some(shard.addresses.iter().map(ToString::to_string).collect()),
         agent_port: shard.agent_port,
         release: shard.labels.release.clone().map(String::from),

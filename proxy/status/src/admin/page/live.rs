@@ -74,7 +74,7 @@ impl Live {
             let mut sent = live.sent();
             let update = sent.next_update(&state);
             state.metrics.page_viewers.set(i64::try_from(live.viewers.count()).unwrap_or(i64::MAX));
-            live.viewers.tell(update);
+            live.viewers.broadcast(update);
         }
     }
 

@@ -134,7 +134,7 @@ impl PageView {
                 why: shard.why.clone(),
                 operator: shard.operator,
                 weight: shard.weight,
-                operator_weight: shard.ordered_weight,
+                operator_weight: shard.override_weight,
                 queued: counters.queued.get(),
                 since_ms: recent.since_ms,
                 last_check: recent.last_check,

@@ -150,7 +150,7 @@ impl<'a> Reader<'a> {
         let shards = self.list(7, |reader| {
             Ok(ShardReport { shard: reader.name()?, down: reader.bool("down")?, tunnels: reader.u32()? })
         })?;
-        Ok(Status { is_continued, state, shards, orders: self.list(17, Self::shard_override)? })
+        Ok(Status { is_continued, state, shards, overrides: self.list(17, Self::shard_override)? })
     }
 
     pub(super) fn shard_override(&mut self) -> Result<ShardOverride, DecodeError> {

@@ -29,7 +29,7 @@ fn oversized_list_or_message_is_rejected() {
 /// Two releases share a cluster during a rolling update.
 #[test]
 fn claim_keeps_its_encoding() {
-    let claim = Message::Claim { id: 5, key: RoomKey(7), relayed: true, wish: None };
+    let claim = Message::Claim { id: 5, key: RoomKey(7), relayed: true, preference: None };
     let mut bytes = vec![3, 0, 0, 0, 5];
     bytes.extend(7u128.to_be_bytes());
     bytes.extend([1, 0]);

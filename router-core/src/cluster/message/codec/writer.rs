@@ -107,10 +107,10 @@ impl Writer {
             writer.u8(u8::from(report.down));
             writer.u32(report.tunnels);
         });
-        self.list(&status.orders, Self::shard_override);
+        self.list(&status.overrides, Self::shard_override);
     }
 
-    /// Writes an override without its weight, which travels in `Message::Weights`.
+    /// Writes an override without its weight, which travels in `Message::Overrides`.
     pub(super) fn shard_override(&mut self, shard_override: &ShardOverride) {
         self.name(&shard_override.shard);
         self.option(shard_override.state, |writer, state| writer.u8(state as u8));

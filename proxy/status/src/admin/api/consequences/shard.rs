@@ -86,7 +86,7 @@ fn describe_weight_change(shard: &Shard, weight: Option<u16>) -> String {
     match weight {
         Some(0) => format!("{name} gets no new rooms, as if it were draining. No conference is moved."),
         Some(weight) => format!("The weight of {name} changes from {current} to {weight}. No conference is moved."),
-        None if shard.ordered_weight.is_none() => format!("{name} has weight {current} and no weight override."),
+        None if shard.override_weight.is_none() => format!("{name} has weight {current} and no weight override."),
         None => format!("The weight of {name} changes from {current} to its configured value. No conference is moved."),
     }
 }
