@@ -54,7 +54,8 @@ async fn register(
     directory: &str,
 ) -> Result<String, Error> {
     let path = external.key_file.clone();
-    let secret = file_io(move || read_hmac_key(&path)).await.map_err(|error| Error::Other(error.into()))?;
+    let secret = file_io(move || read_hmac_key(&path).map_err(|error| error.to_string())).await;
+    let secret = secret.map_err(|error| Error::Other(error.into()))?;
 
     let Directory { new_nonce, new_account: url, .. } = https.get(directory).await?;
     let response = https.request(Request::head(new_nonce).body(BodyWrapper::default())?).await?;

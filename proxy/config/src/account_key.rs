@@ -1,6 +1,9 @@
 //! Reads the ACME account key, a P-256 private key in PEM, and the key for external account binding.
 
-use std::{io::ErrorKind, path::Path};
+use std::{
+    io::ErrorKind,
+    path::{Path, PathBuf},
+};
 
 use aws_lc_rs::{
     digest::{SHA256, digest},
@@ -9,7 +12,7 @@ use aws_lc_rs::{
 use base64::{Engine as _, engine::general_purpose::URL_SAFE_NO_PAD};
 use rustls::pki_types::{PrivateKeyDer, PrivatePkcs8KeyDer};
 
-use crate::{certificate, certificate::CertificateError, secret};
+use crate::{certificate, certificate::CertificateError, secret, secret::SecretError};
 
 /// The command that errors suggest for creating a key.
 pub(crate) const CREATE_COMMAND: &str = "openssl genpkey -algorithm EC -pkeyopt ec_paramgen_curve:P-256 -out FILE";
@@ -70,15 +73,24 @@ impl AccountKey {
     }
 }
 
+/// Error in the HMAC key file of an external account.
+#[derive(Debug, thiserror::Error)]
+#[allow(missing_docs, reason = "the messages describe the variants")]
+pub enum HmacKeyError {
+    #[error("{}: {source}", .path.display())]
+    File { path: PathBuf, source: SecretError },
+    #[error("{}: must contain only the authority's HMAC key, in base64url", .path.display())]
+    Format { path: PathBuf },
+}
+
 /// Reads the HMAC key of an external account, in base64url or base64.
 ///
 /// # Errors
 /// Fails if the file is unreadable or has another format. The error never quotes the content.
-pub fn read_hmac_key(path: &Path) -> Result<Vec<u8>, String> {
-    let text = secret::read_token(path).map_err(|error| format!("{}: {error}", path.display()))?;
+pub fn read_hmac_key(path: &Path) -> Result<Vec<u8>, HmacKeyError> {
+    let text = secret::read_token(path).map_err(|source| HmacKeyError::File { path: path.into(), source })?;
     let key = URL_SAFE_NO_PAD.decode(text.trim_end_matches('=').replace('+', "-").replace('/', "_")).ok();
-    key.filter(|key| !key.is_empty())
-        .ok_or_else(|| format!("{}: must contain only the authority's HMAC key, in base64url", path.display()))
+    key.filter(|key| !key.is_empty()).ok_or_else(|| HmacKeyError::Format { path: path.into() })
 }
 
 /// Wraps a SEC 1 key in PKCS#8. Returns `None` if the key is too long for P-256.

@@ -46,7 +46,7 @@ settings! {
         pub deny: Vec<IpNet> =
             list(10_000, |field| field.network()).values("up to {max} networks").haproxy("`http-request deny`"),
         /// Additional networks to deny.
-        pub deny_file: Option<ListFile<IpNet>> = optional(|field| list_file::read(&field.file()?))
+        pub deny_file: Option<ListFile<IpNet>> = optional(list_file::from_field::<IpNet>)
             .values("[list file](configuration.md#list-files)")
             .haproxy("`src -f`")
             .example("denied.txt"),

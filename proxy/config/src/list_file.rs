@@ -1,6 +1,7 @@
 //! Files with one entry per line: `front.deny_file` and `rooms.banned_file`.
 
 use std::{
+    io,
     path::{Path, PathBuf},
     sync::Arc,
 };
@@ -8,7 +9,7 @@ use std::{
 use ipnet::IpNet;
 use router_core::bans::Pattern;
 
-use crate::{text, value::parse_network};
+use crate::{section::Field, text, value::parse_network};
 
 /// Maximum size of a list file. A million IPv4 networks take about half of it.
 const MAX_BYTES: usize = 32 << 20;
@@ -21,6 +22,18 @@ pub struct ListFile<T> {
     pub path: PathBuf,
     /// Entries in file order.
     pub entries: Arc<[T]>,
+}
+
+/// Error in a list file. Line numbers start at 1.
+#[derive(Debug, thiserror::Error)]
+#[allow(missing_docs, reason = "the messages describe the variants")]
+pub enum ListFileError {
+    #[error("{}: {source}", .path.display())]
+    Unreadable { path: PathBuf, source: io::Error },
+    #[error("{}:{line}: at most {MAX_ENTRIES} entries are accepted", .path.display())]
+    TooManyEntries { path: PathBuf, line: usize },
+    #[error("{}:{line}: {problem}", .path.display())]
+    InvalidEntry { path: PathBuf, line: usize, problem: String },
 }
 
 /// An entry of a list file.
@@ -55,10 +68,9 @@ impl Entry for Pattern {
 /// Reads a list file. Blank lines and comments are ignored.
 ///
 /// # Errors
-/// Returns a message that names the file and the first invalid line.
-pub fn read<T: Entry>(path: &Path) -> Result<ListFile<T>, String> {
-    let file = path.display();
-    let text = text::read(path, MAX_BYTES).map_err(|error| format!("{file}: {error}"))?;
+/// Fails if the file is unreadable, or at its first invalid line.
+pub fn read<T: Entry>(path: &Path) -> Result<ListFile<T>, ListFileError> {
+    let text = text::read(path, MAX_BYTES).map_err(|source| ListFileError::Unreadable { path: path.into(), source })?;
 
     let mut entries = Vec::new();
     for (index, line) in text.replace("\r\n", "\n").split(['\n', '\r']).enumerate() {
@@ -69,10 +81,16 @@ pub fn read<T: Entry>(path: &Path) -> Result<ListFile<T>, String> {
         }
 
         if entries.len() == MAX_ENTRIES {
-            return Err(format!("{file}:{}: at most {MAX_ENTRIES} entries are accepted", index + 1));
+            return Err(ListFileError::TooManyEntries { path: path.into(), line: index + 1 });
         }
-        entries.push(T::parse(entry).map_err(|error| format!("{file}:{}: {error}", index + 1))?);
+        let invalid = |problem| ListFileError::InvalidEntry { path: path.into(), line: index + 1, problem };
+        entries.push(T::parse(entry).map_err(invalid)?);
     }
 
     Ok(ListFile { path: path.to_owned(), entries: entries.into() })
+}
+
+/// Reads the list file that a field names.
+pub(crate) fn from_field<T: Entry>(field: &Field<'_>) -> Result<ListFile<T>, String> {
+    read(&field.file()?).map_err(|error| error.to_string())
 }

@@ -43,7 +43,7 @@ settings! {
         /// [Rooms that cannot be opened](configuration/rooms.md#banned-rooms).
         pub banned: Bans = list(1000, banned_pattern).values("up to {max} patterns").haproxy("`http-request deny`"),
         /// Additional banned rooms.
-        pub banned_file: Option<ListFile<Pattern>> = optional(|field| list_file::read(&field.file()?))
+        pub banned_file: Option<ListFile<Pattern>> = optional(list_file::from_field::<Pattern>)
             .values("[list file](configuration.md#list-files)")
             .haproxy("`urlp(room) -f`")
             .example("banned.txt"),

@@ -1,12 +1,15 @@
 //! Builds the TLS client configuration and certificate verifier from `shards.tls`.
 
-use std::{path::Path, sync::Arc};
+use std::{
+    path::{Path, PathBuf},
+    sync::Arc,
+};
 
 use rustls::{
     CertificateError, ClientConfig, DigitallySignedStruct, Error, NamedGroup, OtherError, PeerMisbehaved,
     RootCertStore, SignatureScheme,
     client::{
-        WebPkiServerVerifier,
+        VerifierBuilderError, WebPkiServerVerifier,
         danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier},
     },
     crypto::{CryptoProvider, verify_tls13_signature_with_raw_key},
@@ -14,6 +17,45 @@ use rustls::{
 };
 
 use crate::{ShardTls, Shards, certificate, trust_store::TrustStore, x509};
+
+/// Error in the `tls` settings of shards or of a route. The message does not name the [field](Self::field).
+#[derive(Debug, thiserror::Error)]
+#[allow(missing_docs, reason = "the messages describe the variants")]
+pub enum ClientTlsError {
+    #[error("{}: {source}", .path.display())]
+    CaFile { path: PathBuf, source: certificate::CertificateError },
+    #[error("has a certificate that cannot be used: {0}")]
+    CaCertificate(#[source] Error),
+    #[error(transparent)]
+    Verifier(VerifierBuilderError),
+    #[error("the system trust store has no CA certificates; set ca")]
+    EmptyTrustStore,
+    #[error("must be a DNS name or an IP address")]
+    InvalidName,
+    #[error("must be a DNS name")]
+    InvalidSni,
+    #[error(transparent)]
+    ProtocolVersions(Error),
+}
+
+impl ClientTlsError {
+    /// Returns the name of the field that causes the error.
+    pub fn field(&self) -> &'static str {
+        match self {
+            Self::CaFile { .. } | Self::CaCertificate(_) | Self::Verifier(_) => "ca",
+            Self::EmptyTrustStore | Self::InvalidName => "name",
+            Self::InvalidSni => "sni",
+            Self::ProtocolVersions(_) => "verify",
+        }
+    }
+}
+
+/// The settings in `shards.tls` have become unusable since they were validated.
+#[derive(Debug, thiserror::Error)]
+#[error("shards.tls.{}: {source}", .source.field())]
+pub struct ShardTlsError {
+    source: ClientTlsError,
+}
 
 /// TLS client configuration for connections to shards.
 #[derive(Debug)]
@@ -29,17 +71,16 @@ impl ClientTls {
     /// since validation.
     ///
     /// # Errors
-    /// Returns a message that names the field and the error.
-    pub fn from_shards(shards: &Shards) -> Result<Option<Self>, String> {
-        let tls = shards.tls.as_ref().map(Self::new).transpose();
-        tls.map_err(|(field, error)| format!("shards.tls.{field}: {error}"))
+    /// The same as for [`Self::new`].
+    pub fn from_shards(shards: &Shards) -> Result<Option<Self>, ShardTlsError> {
+        shards.tls.as_ref().map(Self::new).transpose().map_err(|source| ShardTlsError { source })
     }
 
     /// Builds the TLS configuration and reads the CA certificates.
     ///
     /// # Errors
-    /// Returns the name of the field in `shards.tls` and the error message.
-    pub fn new(settings: &ShardTls) -> Result<Self, (&'static str, String)> {
+    /// Fails if a name is invalid, or if the CA certificates are missing or unusable.
+    pub fn new(settings: &ShardTls) -> Result<Self, ClientTlsError> {
         Self::with_trust_store(settings, &TrustStore::default())
     }
 
@@ -47,7 +88,7 @@ impl ClientTls {
     ///
     /// # Errors
     /// The same as for [`Self::new`].
-    pub fn with_trust_store(settings: &ShardTls, system: &TrustStore) -> Result<Self, (&'static str, String)> {
+    pub fn with_trust_store(settings: &ShardTls, system: &TrustStore) -> Result<Self, ClientTlsError> {
         // P-384 costs a server with OpenSSL 3.0 several times as much as the other groups.
         let mut provider = certificate::provider();
         provider.kx_groups.sort_by_key(|group| group.name() == NamedGroup::secp384r1);
@@ -59,40 +100,38 @@ impl ClientTls {
             true => {
                 let roots = if settings.ca.is_some() { Arc::new(root_store(&known)?) } else { system_roots(system)? };
                 let chain = WebPkiServerVerifier::builder_with_provider(roots, Arc::clone(&provider)).build();
-                Some(chain.map_err(|error| ("ca", error.to_string()))?)
+                Some(chain.map_err(ClientTlsError::Verifier)?)
             }
         };
 
         let name = settings.name.clone().map(ServerName::try_from).transpose();
-        let name = name.map_err(|_| ("name", "must be a DNS name or an IP address".to_owned()))?;
+        let name = name.map_err(|_| ClientTlsError::InvalidName)?;
         let sni = settings.sni.clone().map(DnsName::try_from).transpose();
-        let sni = sni.map_err(|_| ("sni", "must be a DNS name".to_owned()))?.map(ServerName::DnsName);
+        let sni = sni.map_err(|_| ClientTlsError::InvalidSni)?.map(ServerName::DnsName);
 
         let verifier = Verifier { provider: Arc::clone(&provider), chain, pinned: known, name: name.clone() };
         let config = ClientConfig::builder_with_provider(provider).with_safe_default_protocol_versions();
-        let config = config.map_err(|error| ("verify", error.to_string()))?;
+        let config = config.map_err(ClientTlsError::ProtocolVersions)?;
         let mut config = config.dangerous().with_custom_certificate_verifier(Arc::new(verifier)).with_no_client_auth();
         config.alpn_protocols = settings.alpn.iter().map(|protocol| protocol.as_bytes().to_vec()).collect();
         Ok(Self { config: Arc::new(config), name: sni.or(name) })
     }
 }
 
-fn read(path: &Path) -> Result<Vec<CertificateDer<'static>>, (&'static str, String)> {
-    certificate::read_chain(path).map_err(|error| ("ca", format!("{}: {error}", path.display())))
+fn read(path: &Path) -> Result<Vec<CertificateDer<'static>>, ClientTlsError> {
+    certificate::read_chain(path).map_err(|source| ClientTlsError::CaFile { path: path.into(), source })
 }
 
-fn root_store(authorities: &[CertificateDer<'static>]) -> Result<RootCertStore, (&'static str, String)> {
+fn root_store(authorities: &[CertificateDer<'static>]) -> Result<RootCertStore, ClientTlsError> {
     let mut roots = RootCertStore::empty();
     for authority in authorities {
-        roots
-            .add(authority.clone())
-            .map_err(|error| ("ca", format!("has a certificate that cannot be used: {error}")))?;
+        roots.add(authority.clone()).map_err(ClientTlsError::CaCertificate)?;
     }
     Ok(roots)
 }
 
-fn system_roots(system: &TrustStore) -> Result<Arc<RootCertStore>, (&'static str, String)> {
-    system.roots().ok_or_else(|| ("name", "the system trust store has no CA certificates; set ca".into()))
+fn system_roots(system: &TrustStore) -> Result<Arc<RootCertStore>, ClientTlsError> {
+    system.roots().ok_or(ClientTlsError::EmptyTrustStore)
 }
 
 /// Error for a shard certificate whose X.509 version is too old for chain verification.

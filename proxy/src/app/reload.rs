@@ -156,7 +156,7 @@ impl Reloader {
         let token = token.map_err(|error| fixable(format!("admin.token_file {error}")))?;
         let keys = config.cluster.as_ref().map(Keys::load).transpose();
         let keys = keys.map_err(|(field, error)| fixable(format!("{field} {error}")))?;
-        let client_tls = ClientTls::from_shards(&config.shards).map_err(fixable)?;
+        let client_tls = ClientTls::from_shards(&config.shards).map_err(|error| fixable(error.to_string()))?;
 
         let copy = config.clone();
         let settings = TASKS.file_io("configuration reload", move || Settings::of(&copy)).await;

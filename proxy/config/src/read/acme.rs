@@ -59,7 +59,7 @@ pub(crate) fn external_account(acme: &mut Section<'_>, name: &'static str) -> Op
 
 pub(crate) fn hmac_key_file(field: &Field<'_>) -> Result<PathBuf, String> {
     let path = field.file()?;
-    read_hmac_key(&path)?;
+    read_hmac_key(&path).map_err(|error| error.to_string())?;
     if secret::is_world_readable(&path) {
         field.warn(format!("{} is world-readable; restrict it with chmod o-r", path.display()));
     }

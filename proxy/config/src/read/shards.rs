@@ -80,8 +80,8 @@ pub(crate) fn tls(s: &mut Section<'_>, name: &'static str) -> Option<ShardTls> {
         s.error("verify", "requires ca or name; set verify: false to accept any certificate");
     } else if !settings.verify && settings.ca.is_some() {
         s.error("ca", "has no effect with verify: false");
-    } else if let Err((field, error)) = ClientTls::with_trust_store(&settings, &s.context.report.trust_store) {
-        s.error(field, error);
+    } else if let Err(error) = ClientTls::with_trust_store(&settings, &s.context.report.trust_store) {
+        s.error(error.field(), error.to_string());
     }
     Some(settings)
 }

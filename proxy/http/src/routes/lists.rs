@@ -11,7 +11,7 @@ use ipnet::IpNet;
 use parking_lot::Mutex;
 use proxy_config::{
     ListFile,
-    list_file::{self, Entry},
+    list_file::{self, Entry, ListFileError},
 };
 use router_core::bans::{Bans, Pattern};
 
@@ -79,12 +79,12 @@ fn version(path: &Path) -> Version {
 }
 
 /// The result of reading a changed file.
-#[derive(Debug, PartialEq, Eq)]
+#[derive(Debug)]
 pub(crate) struct Refreshed {
     /// The field that names the file.
     pub(crate) field: &'static str,
     /// The new number of entries, or an error that names the file and the line.
-    pub(crate) result: Result<usize, String>,
+    pub(crate) result: Result<usize, ListFileError>,
 }
 
 impl<S: EntrySet> List<S> {

@@ -12,7 +12,11 @@ use std::{
 use arc_swap::ArcSwap;
 use http::{HeaderName, HeaderValue};
 use parking_lot::Mutex;
-use proxy_config::{Backend, Forwarding, MAX_SHARD_ADDRESSES, Peer, shard_tls::ClientTls, trust_store::TrustStore};
+use proxy_config::{
+    Backend, Forwarding, MAX_SHARD_ADDRESSES, Peer,
+    shard_tls::{ClientTls, ClientTlsError},
+    trust_store::TrustStore,
+};
 use tokio::{net::lookup_host, sync::watch, time::timeout};
 
 use crate::shards::connect::Connector;
@@ -70,12 +74,11 @@ struct Cache {
 
 /// The TLS settings of a route have become unusable since they were validated.
 #[derive(Debug, thiserror::Error)]
-#[error("routes[{route}].tls.{field}: {problem}")]
+#[error("routes[{route}].tls.{}: {cause}", .cause.field())]
 pub struct RouteTlsError {
     route: usize,
-    field: &'static str,
-    /// The message of `proxy-config`.
-    problem: String,
+    /// Not a `source`, because startup prints all sources after the message, which already contains this one.
+    cause: ClientTlsError,
 }
 
 impl Service {
@@ -83,7 +86,7 @@ impl Service {
     pub fn new(route: usize, backend: &Backend, system: &TrustStore) -> Result<Self, RouteTlsError> {
         let tls = backend.tls.as_ref().map(|tls| ClientTls::with_trust_store(tls, system)).transpose();
         let connector = Connector::default();
-        connector.set(tls.map_err(|(field, problem)| RouteTlsError { route, field, problem })?);
+        connector.set(tls.map_err(|cause| RouteTlsError { route, cause })?);
         connector.set_send_proxy(backend.send_proxy);
 
         let server = |peer: &Peer| match peer {

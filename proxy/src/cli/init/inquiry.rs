@@ -57,7 +57,7 @@ pub(super) async fn inspect_site(options: &Init) -> Result<Site, InitError> {
     let jitsi = checked.config.jitsi.unwrap_or_default();
 
     let (secure, plain) = (Connector::default(), Connector::default());
-    secure.set(ClientTls::from_shards(&checked.config.shards).map_err(InitError::Usage)?);
+    secure.set(ClientTls::from_shards(&checked.config.shards).map_err(|error| InitError::Usage(error.to_string()))?);
     let connectors = if options.shard_ca.is_some() { vec![secure] } else { vec![secure, plain] };
 
     let shards = if options.shares_machine() { vec![local::shard()] } else { options.shards.clone() };

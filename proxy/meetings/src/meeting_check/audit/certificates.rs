@@ -150,7 +150,7 @@ async fn read_chain(
     name: ServerName<'static>,
 ) -> io::Result<Vec<CertificateDer<'static>>> {
     let settings = ShardTls { verify: false, ca: None, name: None, sni: None, alpn: Vec::new() };
-    let config = ClientTls::new(&settings).map_err(|(_, error)| io::Error::other(error))?.config;
+    let config = ClientTls::new(&settings).map_err(io::Error::other)?.config;
 
     let plain = timeout(TIMEOUT, connector.connect(address)).await??;
     let stream = timeout(TIMEOUT, TlsConnector::from(config).connect(name, plain)).await??;
