@@ -48,7 +48,6 @@ mod summary;
 mod tests;
 mod text;
 mod tls;
-pub mod trust_store;
 pub mod units;
 mod unquoted;
 mod value;

@@ -9,7 +9,7 @@ use std::{
 
 use serde_saphyr::Location;
 
-use crate::trust_store::TrustStore;
+use crate::shard_tls::TrustStore;
 
 /// Maximum number of errors printed per file, so that passing the wrong file does not flood the terminal.
 const MAX_PRINTED: usize = 100;

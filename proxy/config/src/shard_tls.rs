@@ -1,6 +1,7 @@
 //! Builds the TLS client configuration and certificate verifier from `shards.tls`.
 
 use std::{
+    cell::OnceCell,
     path::{Path, PathBuf},
     sync::Arc,
 };
@@ -16,7 +17,7 @@ use rustls::{
     pki_types::{CertificateDer, DnsName, ServerName, SubjectPublicKeyInfoDer, UnixTime},
 };
 
-use crate::{ShardTls, Shards, certificate, trust_store::TrustStore, x509};
+use crate::{ShardTls, Shards, certificate, x509};
 
 /// Error in the `tls` settings of shards or of a route. The message does not name the [field](Self::field).
 #[derive(Debug, thiserror::Error)]
@@ -55,6 +56,22 @@ impl ClientTlsError {
 #[error("shards.tls.{}: {source}", .source.field())]
 pub struct ShardTlsError {
     source: ClientTlsError,
+}
+
+/// The system's CA certificates. They are read on first use, which takes several milliseconds.
+#[derive(Debug, Default)]
+pub struct TrustStore(OnceCell<Arc<RootCertStore>>);
+
+impl TrustStore {
+    /// Returns the certificates, or `None` if the system has none.
+    fn roots(&self) -> Option<Arc<RootCertStore>> {
+        let roots = self.0.get_or_init(|| {
+            let mut roots = RootCertStore::empty();
+            roots.add_parsable_certificates(rustls_native_certs::load_native_certs().certs);
+            Arc::new(roots)
+        });
+        (!roots.is_empty()).then(|| Arc::clone(roots))
+    }
 }
 
 /// TLS client configuration for connections to shards.

@@ -16,7 +16,7 @@ use router_core::{
 };
 
 use super::{
-    http1::{response::LocalResponse, transport::Transport},
+    http1::{Transport, response::LocalResponse},
     info::RequestInfo,
     limits::Reservation,
 };

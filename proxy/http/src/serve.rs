@@ -25,7 +25,7 @@ use self::dispatch::NotForwarded;
 use crate::{
     ProxyState,
     forwarded::Origin,
-    http1::{client::ClientStream, head, transport::Transport},
+    http1::{Transport, client::ClientStream, head},
     info::{Framing, Version},
     routes::Arrival,
     settings::Settings,

@@ -20,7 +20,7 @@ use self::{relay::Relay, session::Session};
 use crate::{
     ProxyState,
     exchange::Upgraded,
-    http1::{client::ClientStream, transport::Transport},
+    http1::{Transport, client::ClientStream},
     info::RequestInfo,
 };
 

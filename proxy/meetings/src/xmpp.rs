@@ -15,7 +15,7 @@ use std::{io, sync::Arc, task::Context, time::Duration};
 
 use futures_util::future::BoxFuture;
 use proxy_http::{
-    http1::transport::Transport,
+    http1::Transport,
     info::RequestInfo,
     join_steps::party,
     limits::Reservation,

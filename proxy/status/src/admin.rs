@@ -256,7 +256,7 @@ fn routes(state: AdminState) -> Routes {
         .route("/v1/media", get(api::media::show))
         .route("/v1/members", get(api::members::list))
         .route("/v1/haproxy", get(api::haproxy::show))
-        .route("/v1/relays", get(api::relays::list))
+        .route("/v1/relays", get(api::media::list_relays))
         .route(api::reload::PATH, post(api::reload::reload))
         .route("/v1/status", get(status::show))
         .route("/v1/shards", get(api::shards::list))

@@ -16,12 +16,12 @@ use proxy_base::{
 use tokio::{io::AsyncWriteExt, net::TcpStream, time::Instant};
 
 use super::{
+    Transport,
     body::RemainingBody,
     chunks::ChunkScanner,
     head,
     linger::{LINGER_TIMEOUT, close_gracefully},
     refusal::Refusal,
-    transport::Transport,
 };
 use crate::{
     info::{Framing, HeadError},

@@ -16,7 +16,7 @@ use std::{
 use proxy_base::stream::{OverTcp, with_scratch};
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 
-use super::transport::Transport;
+use super::Transport;
 use crate::limits::{Progress, Reservation};
 
 /// Time for which input is discarded after the client's machine has received all data.

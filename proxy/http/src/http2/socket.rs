@@ -21,7 +21,7 @@ use tokio::{
 };
 
 use super::frames::HeadTracker;
-use crate::http1::transport::Transport;
+use crate::http1::Transport;
 
 /// Maximum number of bytes that are collected before they are sent.
 const MAX_COLLECTED: usize = 64 * 1024;

@@ -3,7 +3,7 @@
 use std::{borrow::Cow, net::SocketAddr, sync::Arc};
 
 use http::{HeaderName, HeaderValue};
-use proxy_config::{FixedResponse, Redirect, RouteAction, trust_store::TrustStore};
+use proxy_config::{FixedResponse, Redirect, RouteAction, shard_tls::TrustStore};
 use proxy_routing::routing::service::{RouteTlsError, Service};
 
 use super::{

@@ -2,7 +2,7 @@
 
 use std::{collections::HashMap, time::Duration};
 
-use proxy_config::{Backend, Config, Peer, ProxyVersion, TURN_SERVER, trust_store::TrustStore};
+use proxy_config::{Backend, Config, Peer, ProxyVersion, TURN_SERVER, shard_tls::TrustStore};
 use proxy_routing::routing::service::{RouteTlsError, Service};
 
 /// The servers to which connections are relayed.

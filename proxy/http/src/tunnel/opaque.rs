@@ -21,7 +21,7 @@ use tokio::time::timeout;
 use super::relay::{ByteCounts, Relay, SessionStatus, TunnelEnd};
 use crate::{
     ProxyState,
-    http1::{client::ClientStream, transport::Transport},
+    http1::{Transport, client::ClientStream},
     limits::{ConnectionPermit, Cost, Destination},
     metrics::{FrontRefusal, RelayCounters, RelayDirection, RelayEnd},
     settings::{RelayServer, Settings},

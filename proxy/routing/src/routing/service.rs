@@ -14,8 +14,7 @@ use http::{HeaderName, HeaderValue};
 use parking_lot::Mutex;
 use proxy_config::{
     Backend, Forwarding, MAX_SHARD_ADDRESSES, Peer,
-    shard_tls::{ClientTls, ClientTlsError},
-    trust_store::TrustStore,
+    shard_tls::{ClientTls, ClientTlsError, TrustStore},
 };
 use tokio::{net::lookup_host, sync::watch, time::timeout};
 

@@ -6,7 +6,6 @@
 
 mod dns;
 mod error;
-mod fixed;
 mod kube;
 pub mod kube_api;
 mod problems;
@@ -290,6 +289,16 @@ pub fn source_names(config: &Shards) -> impl Iterator<Item = Arc<str>> {
     sources(config).into_iter().map(|(name, _)| name)
 }
 
+/// Sends the list of static shards once. There is no hold-down, because removing a shard from the configuration is
+/// deliberate.
+async fn report_fixed(shards: Vec<ShardSpec>, reporter: Reporter) {
+    let count = shards.len();
+    if reporter.send_list(shards, Duration::ZERO).await {
+        reporter.answered(count);
+    }
+    reporter.settled();
+}
+
 /// Returns the sources that look their shards up, which are all but the list of static addresses.
 pub fn lookups(config: &Shards) -> router_core::registry::Lookups {
     let lookup = |(name, source)| match source {
@@ -312,7 +321,7 @@ enum Source {
 impl Source {
     async fn run(self, reporter: Reporter, known: dns::KnownAddresses, shards: watch::Receiver<Arc<ShardSet>>) {
         match self {
-            Self::Fixed(shards) => fixed::run(shards, reporter).await,
+            Self::Fixed(shards) => report_fixed(shards, reporter).await,
             Self::StaticHosts(shard) => dns::run(shard.source.clone(), Some((shard, known)), reporter, shards).await,
             Self::Dns(dns) => dns::run(dns, None, reporter, shards).await,
             Self::Kubernetes(kube) => kube::run(kube, reporter).await,

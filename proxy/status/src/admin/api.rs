@@ -6,7 +6,6 @@ pub(super) mod explain;
 pub(super) mod haproxy;
 pub(super) mod media;
 pub(super) mod members;
-pub(super) mod relays;
 pub(super) mod reload;
 pub(super) mod rooms;
 pub(super) mod shards;
