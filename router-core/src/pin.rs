@@ -10,10 +10,10 @@ use serde::{Deserialize, Serialize};
 use crate::{shard::ShardName, time::Timestamp};
 
 /// `CAUSE_MASK` selects the bits of a [`DeciderId`] that record why a decision was made. They are `AUTOMATIC` if the
-/// proxy decided by itself, and `ORDERED` if the decision follows from an operator's order.
+/// proxy decided by itself, and `BY_OPERATOR` if the decision follows from an operator's action.
 const CAUSE_MASK: u64 = 0xff_ffff;
 const AUTOMATIC: u64 = 0xa0_70a0;
-const ORDERED: u64 = AUTOMATIC + 1;
+const BY_OPERATOR: u64 = AUTOMATIC + 1;
 
 /// Identifies the process that made a decision. A replica picks a new random value at each start.
 ///
@@ -35,12 +35,12 @@ impl DeciderId {
     /// Returns the identifier of the deciding process, which is the same for all of its decisions.
     #[must_use]
     pub fn process(self) -> Self {
-        if self.0 & CAUSE_MASK == ORDERED { self.automatic() } else { self }
+        if self.0 & CAUSE_MASK == BY_OPERATOR { self.automatic() } else { self }
     }
 
-    /// Returns this ID marked for a decision that follows from an operator's order.
-    pub(crate) fn ordered(self) -> Self {
-        if self.is_automatic() { Self(self.0 & !CAUSE_MASK | ORDERED) } else { self }
+    /// Returns this ID marked for a decision that follows from an operator's action.
+    pub(crate) fn by_operator(self) -> Self {
+        if self.is_automatic() { Self(self.0 & !CAUSE_MASK | BY_OPERATOR) } else { self }
     }
 
     pub(crate) fn is_automatic(self) -> bool {

@@ -85,7 +85,7 @@ pub struct Shard {
     /// Time until which rooms wait for the shard instead of moving. Set only while the shard is unusable.
     pub(crate) awaited_until: Timestamp,
     /// Whether the shard is down for a reason other than health checks: an operator, discovery or the shard's agent has
-    /// set it down, or its login admits people whom it should not. Rooms leave such a shard even if they have calls.
+    /// set it down, or its login admits clients that it should not. Rooms leave such a shard even if they have calls.
     pub(crate) is_set_down: bool,
     /// Whether calls on the shard work from this replica's own point of view, regardless of the other replicas' votes:
     /// no local check shows that they have ended, and the shard has been neither set down nor removed on purpose.

@@ -32,7 +32,7 @@ pub(super) struct Reporter {
     tls: Arc<Tls>,
     shared: Arc<ProxyState>,
     metrics: AcmeMetrics,
-    /// The last error that was reported for each domain, so that a lasting one is logged once.
+    /// The last error that was reported for each domain, so that a persistent one is logged once.
     errors: HashMap<String, String>,
 }
 

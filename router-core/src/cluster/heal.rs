@@ -1,7 +1,7 @@
 //! Healing: chooses one shard for a room whose participants are on several, for example after a partition.
 //!
 //! Pin ranking makes all replicas agree immediately, but it ignores where the participants are. So before a tunnel to a
-//! working shard is closed without an operator's order, every replica broadcasts its tunnel counts for the room. The
+//! working shard is closed without an operator's action, every replica broadcasts its tunnel counts for the room. The
 //! replica that ranks first for the room then adds up (tallies) the counts and chooses the shard with the most tunnels.
 //! The counts go to all replicas because, right after a partition, they do not yet agree on which of them ranks first.
 

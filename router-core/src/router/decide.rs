@@ -131,11 +131,11 @@ impl Router {
     }
 
     /// Returns the `DeciderId` for the pin that replaces `previous`. If `previous` was ended or its shard was set down,
-    /// the ID is marked as an operator's order. Replicas that have not learned of that order yet then accept the new
+    /// the ID is marked as an operator's action. Replicas that have not learned of that action yet then accept the new
     /// pin instead of disputing it.
     pub(super) fn decider_after(&self, previous: &Slot) -> DeciderId {
         let is_set_down = self.set.load().get(previous.shard()).is_some_and(|shard| shard.is_set_down);
-        if previous.is_ended() || is_set_down { self.decider.ordered() } else { self.decider }
+        if previous.is_ended() || is_set_down { self.decider.by_operator() } else { self.decider }
     }
 
     pub(super) fn put_as(

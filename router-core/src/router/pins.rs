@@ -72,7 +72,7 @@ impl Router {
         let mut entry = self.table.lock_slot(key);
         let previous = entry.slot().map_or(PreviousPin::None, |slot| self.previous_pin(slot, now));
         if previous != PreviousPin::Live(shard) {
-            self.put_as(self.decider.ordered(), &mut entry, shard, now).map_err(|Full| PinError::TableFull)?;
+            self.put_as(self.decider.by_operator(), &mut entry, shard, now).map_err(|Full| PinError::TableFull)?;
         }
         // Touching the pin marks it as used by another request, so that `decide_again` cannot undo the operator's
         // choice.

@@ -1,6 +1,6 @@
 //! The verdict of the meeting check, and the speed at which a shard responds.
 
-/// Whether people can meet on a shard, according to the meeting check. The string in a variant describes the fault.
+/// Whether clients can meet on a shard, according to the meeting check. The string in a variant describes the fault.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub enum Fitness {
     /// No fault is known.
@@ -9,9 +9,9 @@ pub enum Fitness {
     /// The shard is expected to require a login, but the check has not confirmed that it does. The shard gets no new
     /// rooms, and requests for its rooms wait.
     Unverified,
-    /// The shard admits people whom it should not. It is marked as down, even if no other shard is available.
+    /// The shard admits clients that it should not. It is marked as down, even if no other shard is available.
     Exposed(String),
-    /// The shard may admit people whom it should not, or spoil meetings, but that is only inferred from its setup. It
+    /// The shard may admit clients that it should not, or spoil meetings, but that is only inferred from its setup. It
     /// gets no new rooms as long as a shard that is not suspected can start meetings.
     Suspect(String),
     /// The check timed out. This has the same effect as a health check that times out.

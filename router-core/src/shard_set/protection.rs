@@ -1,4 +1,4 @@
-//! How well a shard's login keeps strangers out, in a form in which shards can be compared.
+//! How well a shard's login restricts access, in a form in which shards can be compared.
 
 use serde::{Deserialize, Serialize};
 

@@ -1,4 +1,4 @@
-//! New rooms go where the people are not, whichever replica places them.
+//! New rooms go to the shards with fewer participants, whichever replica places them.
 
 use super::{
     plan::{Arrival, BOOTED, Class, Plan},

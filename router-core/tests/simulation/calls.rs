@@ -1,6 +1,6 @@
 //! Judges a run by its calls.
 //!
-//! A call on a working shard ends only by an operator's order, by the shard's real removal, or to join a part of its
+//! A call on a working shard ends only by an operator's action, by the shard's real removal, or to join a part of its
 //! room that is at least as large. A replica compares only the tunnels on its own side of a partition.
 
 use std::collections::BTreeSet;
@@ -32,7 +32,7 @@ pub(crate) struct Stay {
 impl World {
     /// Checks that a replica may close a room's tunnels to `shard` in favour of `target`.
     pub(crate) fn check_call_may_end(&mut self, slot: Slot, room: usize, shard: usize, target: Option<usize>) {
-        if self.check.orders.contains(&(room, target)) || self.check.orders.contains(&(room, None)) {
+        if self.check.operator_pins.contains(&(room, target)) || self.check.operator_pins.contains(&(room, None)) {
             return self.count("calls ended by an order");
         }
         if !self.works_for(slot, shard) || self.is_refused(room, shard) {

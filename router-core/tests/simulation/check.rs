@@ -43,7 +43,7 @@ pub(crate) struct Check {
     /// Whether a connection closed while the replicas were reconnecting.
     pub(crate) broken: bool,
     /// The rooms that an operator has moved, each with its new shard, or with `None` if it was unpinned.
-    pub(crate) orders: BTreeSet<(usize, Option<usize>)>,
+    pub(crate) operator_pins: BTreeSet<(usize, Option<usize>)>,
     /// The server that each room's requests have reached.
     pub(crate) servers: BTreeMap<usize, SocketAddr>,
     /// The rooms that a replica has reported as split.
@@ -57,7 +57,7 @@ impl Check {
             healing: false,
             sides: Vec::new(),
             broken: false,
-            orders: BTreeSet::new(),
+            operator_pins: BTreeSet::new(),
             servers: BTreeMap::new(),
             contested: BTreeSet::new(),
         }

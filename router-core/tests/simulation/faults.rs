@@ -47,7 +47,7 @@ pub(crate) enum Fault {
     // An operator removes a shard from one host's configuration.
     Remove { host: Host, shard: usize },
     // An operator pins a room to a shard, or unpins it.
-    Order { host: Host, room: usize, shard: Option<usize> },
+    OperatorPin { host: Host, room: usize, shard: Option<usize> },
     // Restarts all stopped hosts and restores all shards.
     Recover,
     // Checks that all replicas agree.
@@ -145,14 +145,14 @@ impl World {
                 self.shards[shard].removed_on.insert(host);
                 self.discover(host, Duration::ZERO);
             }
-            Fault::Order { host, room, shard } => self.order(host, room, shard),
+            Fault::OperatorPin { host, room, shard } => self.operator_pin(host, room, shard),
             Fault::Recover => self.recover(),
             Fault::CheckAgreement => self.check_agreement(),
             Fault::CheckTunnels => self.check_tunnel_shards(),
         }
     }
 
-    fn order(&mut self, host: Host, room: usize, shard: Option<usize>) {
+    fn operator_pin(&mut self, host: Host, room: usize, shard: Option<usize>) {
         let Some(slot) = self.hosts[host] else { return };
         let key = key(self.plan.seed, room);
         let router = &self.replicas[slot].router;
@@ -162,7 +162,7 @@ impl World {
             None => router.end(key, self.clock(slot)).is_some(),
         };
         if is_applied {
-            self.check.orders.insert((room, shard));
+            self.check.operator_pins.insert((room, shard));
             self.input(slot, Input::Changed { key });
             self.close_tunnels(slot, key, shard);
         }

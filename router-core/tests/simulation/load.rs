@@ -122,7 +122,11 @@ fn large_room_moves_once_and_no_other_room_loses_its_shard() {
             world.fault(Fault::ShardDown { shard: source });
         } else {
             world.plan.strict = false;
-            world.fault(Fault::Order { host: 0, room: LARGE_ROOM, shard: Some((source + 1) % world.plan.shards) });
+            world.fault(Fault::OperatorPin {
+                host: 0,
+                room: LARGE_ROOM,
+                shard: Some((source + 1) % world.plan.shards),
+            });
         }
         world.finish();
 

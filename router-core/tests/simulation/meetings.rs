@@ -1,4 +1,4 @@
-//! Shards that accept connections, but on which people cannot meet.
+//! Shards that accept connections, but on which participants cannot meet.
 //!
 //! Besides the invariants, these scenarios check progress: a room that cannot meet on its shard ends up on one where it
 //! can.

@@ -95,7 +95,7 @@ pub(crate) fn optional<T: 'static>(parse: Parser<T>) -> Setting<Option<T>> {
     scalar().read_with(move |s, name| s.optional(name, parse))
 }
 
-/// Like [`optional`], but an empty value is an error instead of a warning, as a setting that keeps strangers out needs.
+/// Like [`optional`], but an empty value is an error instead of a warning, which settings for access control need.
 pub(crate) fn non_empty<T: 'static>(parse: Parser<T>) -> Setting<Option<T>> {
     scalar().read_with(move |s, name| s.guard(name, parse))
 }

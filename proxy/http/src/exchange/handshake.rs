@@ -1,4 +1,4 @@
-//! What a WebSocket handshake adds to an exchange: further attempts, and more patience.
+//! The exchange of a WebSocket handshake, which has further attempts and a longer timeout.
 //!
 //! Jitsi's client waits for minutes, but after a failed handshake it pauses for 3 to 9 s or reloads. So the proxy waits
 //! and retries in its place.

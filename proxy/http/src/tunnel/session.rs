@@ -89,7 +89,7 @@ impl SessionStatus for Bookkeeping {
         let routing = &self.shared.routing;
         let xmpp = self.xmpp.as_mut()?;
 
-        // After a hand-over, this process learns a room's current shard only when it is told that the room has moved.
+        // After a hand-over, this process learns a room's current shard only when it is notified of a move.
         let is_informed = routing.decider.is_local() || tunnel.close_cause() == Some(CloseCause::Moved);
         let is_lost = xmpp.was_refused() || (is_informed && routing.has_left(tunnel.room()?, tunnel.shard()));
         if !is_lost {

@@ -34,7 +34,7 @@ pub struct Assessment {
     pub access: Option<Access>,
     /// Whether a guest can start a meeting although the shard has a login.
     pub guests_can_start: Option<bool>,
-    /// How well the login keeps strangers out.
+    /// How well the login restricts access.
     pub protection: Option<ProtectionRange>,
     /// How the shard is known to admit more clients than `jitsi.login` and `jitsi.guests` allow, if it is.
     pub exposure: Option<String>,

@@ -244,7 +244,8 @@ impl MeshHandle {
         }
     }
 
-    /// Returns the address of a peer that permanently rejects this replica, with the reason (see [`LinkOutcome::refusal`]).
+    /// Returns the address of a peer that permanently rejects this replica, with the reason (see
+    /// [`LinkOutcome::refusal`]).
     #[must_use]
     pub fn refusal(&self) -> Option<(SocketAddr, LinkOutcome)> {
         self.targets.failures().into_iter().find(|(_, outcome)| outcome.refusal().is_some())

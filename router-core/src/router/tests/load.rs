@@ -1,4 +1,4 @@
-//! New rooms go where the people are not.
+//! New rooms go to the shards with fewer participants.
 
 use super::*;
 

@@ -69,7 +69,7 @@ impl PlanGenerator {
             }
             _ => {
                 let shard = self.percent(70).then_some(shard);
-                self.fault(when.end, Fault::Order { host, room: 0, shard });
+                self.fault(when.end, Fault::OperatorPin { host, room: 0, shard });
             }
         }
     }
