@@ -3,6 +3,8 @@
 //! The authority's TLS handshake names only the domain, so a domain can have only one challenge at a time. A replica
 //! offers its challenge to all other replicas, and requests the validation once they have accepted it. If one refuses,
 //! the replica withdraws the offer and tries again after a random delay.
+//!
+//! A lost offer or reply makes the offering replica time out, and after a lost withdrawal the challenge expires.
 
 mod table;
 
@@ -12,7 +14,7 @@ use std::{
 };
 
 use parking_lot::Mutex;
-use router_core::cluster::{Lane, ReplicaId, ReplicaState};
+use router_core::cluster::{ReplicaId, ReplicaState};
 use tokio::time::sleep;
 
 pub use self::table::Challenge;
@@ -76,14 +78,14 @@ impl Challenges {
                 if let Some(offer) = self.table.lock().own_offer()
                     && peers(mesh).any(|peer| peer == node.id)
                 {
-                    send(mesh, node.id, &offer);
+                    mesh.send_json(node.id, FRAME_TYPE, &offer);
                 }
             }
             MeshEvent::Down(peer) => self.table.lock().forget(*peer),
             MeshEvent::Frame { from, bytes } => {
                 if let Some(Ok(message)) = bytes.strip_prefix(&[FRAME_TYPE]).map(serde_json::from_slice) {
                     if let Some(reply) = self.table.lock().receive(*from, message, Instant::now()) {
-                        send(mesh, *from, &reply);
+                        mesh.send_json(*from, FRAME_TYPE, &reply);
                     }
                     return true;
                 }
@@ -115,7 +117,7 @@ impl Offer<'_> {
 
     fn broadcast(&self, message: &Message) {
         if let Some(mesh) = &self.mesh {
-            peers(mesh).for_each(|peer| send(mesh, peer, message));
+            peers(mesh).for_each(|peer| mesh.send_json(peer, FRAME_TYPE, message));
         }
     }
 }
@@ -134,15 +136,6 @@ fn has_joined(cluster: &ClusterHandle) -> bool {
 
 fn peers(mesh: &MeshHandle) -> impl Iterator<Item = ReplicaId> {
     mesh.links().into_iter().map(|link| link.node.id)
-}
-
-/// Queues a message for a replica, and ignores a failure. A lost offer or reply makes the offering replica time out,
-/// and after a lost withdrawal the challenge expires.
-fn send(mesh: &MeshHandle, to: ReplicaId, message: &Message) {
-    let mut frame = vec![FRAME_TYPE];
-    if serde_json::to_writer(&mut frame, message).is_ok() {
-        let _ = mesh.send(to, Lane::Urgent, frame.into());
-    }
 }
 
 #[cfg(test)]

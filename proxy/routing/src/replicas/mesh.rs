@@ -47,6 +47,7 @@ use parking_lot::Mutex;
 use proxy_base::{liveness::TASKS, log::LogThrottle};
 use proxy_config::Peer;
 use router_core::cluster::{Lane, Node, ReplicaId};
+use serde::Serialize;
 use tokio::{
     net::TcpListener,
     sync::{mpsc, watch},
@@ -201,6 +202,14 @@ impl MeshHandle {
             tracing::error!("dropped a message to another replica, because it is too long");
         }
         sent
+    }
+
+    /// Queues an urgent frame that consists of `frame_type` and the message as JSON. A failure is ignored.
+    pub(super) fn send_json(&self, to: ReplicaId, frame_type: u8, message: &impl Serialize) {
+        let mut frame = vec![frame_type];
+        if serde_json::to_writer(&mut frame, message).is_ok() {
+            let _ = self.send(to, Lane::Urgent, frame.into());
+        }
     }
 
     /// Dials an address immediately and retries for 30 s, unless there is already a link to it. Calls for the same

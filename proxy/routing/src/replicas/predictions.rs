@@ -6,7 +6,7 @@ use std::{collections::HashMap, sync::Arc, time::Duration};
 
 use futures_util::future::join_all;
 use parking_lot::Mutex;
-use router_core::cluster::{Lane, ReplicaId};
+use router_core::cluster::ReplicaId;
 use serde::{Deserialize, Serialize};
 use tokio::{sync::oneshot, time::timeout};
 
@@ -55,7 +55,7 @@ impl Predictions {
         let (sender, response) = oneshot::channel();
         self.0.lock().insert(id, sender);
 
-        send(mesh, link.node.id, &Message::Predict(id, scenario.clone()));
+        mesh.send_json(link.node.id, FRAME_TYPE, &Message::Predict(id, scenario.clone()));
         timeout(RESPONSE_TIMEOUT, response).await.ok()?.ok()
     }
 
@@ -85,13 +85,5 @@ async fn respond(parts: ClusterParts, mesh: Arc<MeshHandle>, to: ReplicaId, id: 
         prediction.rooms_losing_rules.pop_last();
         prediction.is_incomplete = true;
     }
-    send(&mesh, to, &Message::Predicted(id, prediction));
-}
-
-/// Queues a message. If that fails, the request times out.
-fn send(mesh: &MeshHandle, to: ReplicaId, message: &Message) {
-    let mut frame = vec![FRAME_TYPE];
-    if serde_json::to_writer(&mut frame, message).is_ok() {
-        let _ = mesh.send(to, Lane::Urgent, frame.into());
-    }
+    mesh.send_json(to, FRAME_TYPE, &Message::Predicted(id, prediction));
 }

@@ -8,10 +8,9 @@ use std::{
     time::{Duration, Instant},
 };
 
-use bytes::Bytes;
 use parking_lot::Mutex;
 use router_core::{
-    cluster::{Lane, ReplicaId},
+    cluster::ReplicaId,
     registry::{Binding, Bindings},
     shard::ShardName,
     shard_set::{Shard, ShardSet},
@@ -181,9 +180,7 @@ impl Reports {
             let send = |setup, bindings, is_continued| {
                 let evacuating = evacuating.clone();
                 let report = Report { time_ms: now.0, condition, setup, evacuating, bindings, is_continued };
-                if let Ok(json) = serde_json::to_vec(&report) {
-                    let _ = mesh.send(peer, Lane::Urgent, Bytes::from([&[FRAME_TYPE], &json[..]].concat()));
-                }
+                mesh.send_json(peer, FRAME_TYPE, &report);
             };
 
             if state.informed.contains(&peer) {
