@@ -119,7 +119,7 @@ impl ReplicaMetrics {
         }
 
         for (side, side_name) in [(Side::Accepted, "accepted"), (Side::Dialled, "dialled")] {
-            for outcome in LinkOutcome::ALL {
+            for &outcome in LinkOutcome::ALL {
                 let counter = self.mesh_handshakes.with_label_values(&[side_name, outcome.as_str()]);
                 raise(&counter, mesh.handshakes(side, outcome));
             }

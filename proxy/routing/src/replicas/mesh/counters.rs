@@ -2,67 +2,52 @@
 
 use std::sync::atomic::{AtomicU64, Ordering};
 
+use common::{label, metrics::Label};
 use router_core::cluster::Lane;
 
-/// Result of an attempt to establish a link, on either side.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-pub enum LinkOutcome {
-    /// The link was established.
-    Linked,
-    /// A link already exists, so this connection is redundant.
-    Duplicate,
-    /// Both ends are the same process.
-    Itself,
-    /// The peer hashes room names with a different key, so its pins are incompatible.
-    RoomKey,
-    /// The two sides have no protocol version in common.
-    Version,
-    /// Both sides advertise the same address, so they cannot be members of the same cluster.
-    SameAddress,
-    /// One side has reached its maximum number of links.
-    Full,
-    /// One side is shutting down.
-    Leaving,
-    /// The connection does not start with the mesh preface.
-    NotMesh,
-    /// The peer does not have the pre-shared key, or is replaying a recorded handshake. The dialling side reports this
-    /// outcome if the peer waited for the whole first handshake message and then closed the connection.
-    WrongKey,
-    /// The first handshake message was a replay.
-    Replayed,
-    /// The peer has the right key but sent an invalid message.
-    Malformed,
-    /// The handshake timed out.
-    Timeout,
-    /// The peer closed the connection during the handshake. The dialling side cannot tell this from a wrong key on its
-    /// first attempt, and reports `WrongKey` only from the second attempt on.
-    Closed,
-    /// There were too many unauthenticated connections, and this one was the oldest.
-    Evicted,
-    /// The TCP connection could not be established.
-    Unreachable,
+label! {
+    /// Result of an attempt to establish a link, on either side.
+    pub enum LinkOutcome {
+        /// The link was established.
+        Linked = "linked",
+        /// A link already exists, so this connection is redundant.
+        Duplicate = "duplicate",
+        /// Both ends are the same process.
+        Itself = "itself",
+        /// The peer hashes room names with a different key, so its pins are incompatible.
+        RoomKey = "room_key",
+        /// The two sides have no protocol version in common.
+        Version = "version",
+        /// Both sides advertise the same address, so they cannot be members of the same cluster.
+        SameAddress = "same_address",
+        /// One side has reached its maximum number of links.
+        Full = "full",
+        /// One side is shutting down.
+        Leaving = "leaving",
+        /// The connection does not start with the mesh preface.
+        NotMesh = "not_mesh",
+        /// The peer does not have the pre-shared key, or is replaying a recorded handshake. The dialling side reports this
+        /// outcome if the peer waited for the whole first handshake message and then closed the connection.
+        WrongKey = "wrong_key",
+        /// The first handshake message was a replay.
+        Replayed = "replayed",
+        /// The peer has the right key but sent an invalid message.
+        Malformed = "malformed",
+        /// The handshake timed out.
+        Timeout = "timeout",
+        /// The peer closed the connection during the handshake. The dialling side cannot tell this from a wrong key on its
+        /// first attempt, and reports `WrongKey` only from the second attempt on.
+        Closed = "closed",
+        /// There were too many unauthenticated connections, and this one was the oldest.
+        Evicted = "evicted",
+        /// The TCP connection could not be established.
+        Unreachable = "unreachable",
+    }
 }
 
 impl LinkOutcome {
     /// All variants, in declaration order.
-    pub const ALL: [Self; 16] = [
-        Self::Linked,
-        Self::Duplicate,
-        Self::Itself,
-        Self::RoomKey,
-        Self::Version,
-        Self::SameAddress,
-        Self::Full,
-        Self::Leaving,
-        Self::NotMesh,
-        Self::WrongKey,
-        Self::Replayed,
-        Self::Malformed,
-        Self::Timeout,
-        Self::Closed,
-        Self::Evicted,
-        Self::Unreachable,
-    ];
+    pub const ALL: &[Self] = <Self as Label>::ALL;
 
     /// Returns an explanation for operators if the rejection persists until the configuration changes, or `None` for
     /// transient outcomes.
@@ -80,24 +65,7 @@ impl LinkOutcome {
     /// Returns the value for a metric label.
     #[must_use]
     pub fn as_str(self) -> &'static str {
-        match self {
-            Self::Linked => "linked",
-            Self::Duplicate => "duplicate",
-            Self::Itself => "itself",
-            Self::RoomKey => "room_key",
-            Self::Version => "version",
-            Self::SameAddress => "same_address",
-            Self::Full => "full",
-            Self::Leaving => "leaving",
-            Self::NotMesh => "not_mesh",
-            Self::WrongKey => "wrong_key",
-            Self::Replayed => "replayed",
-            Self::Malformed => "malformed",
-            Self::Timeout => "timeout",
-            Self::Closed => "closed",
-            Self::Evicted => "evicted",
-            Self::Unreachable => "unreachable",
-        }
+        Label::as_str(self)
     }
 }
 
@@ -197,7 +165,7 @@ mod tests {
     fn every_outcome_has_its_own_counter_and_label() {
         let counters = Counters::default();
         let mut labels = std::collections::HashSet::new();
-        for (n, outcome) in LinkOutcome::ALL.into_iter().enumerate() {
+        for (n, outcome) in LinkOutcome::ALL.iter().copied().enumerate() {
             assert_eq!(outcome as usize, n);
             assert!(labels.insert(outcome.as_str()));
             counters.count(Side::Dialled, outcome);
