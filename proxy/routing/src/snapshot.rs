@@ -36,7 +36,7 @@ use tokio::{
 pub(crate) use self::file::LoadError;
 pub use self::{
     file::replace as replace_file,
-    format::{Decoder, Encoder, FormatError, Header, Sealing, VERSION},
+    format::{Decoder, Encoder, FormatError, Header, Sealing, VERSION, decode_pins, encode_pins},
     overrides::OverrideStore,
 };
 use crate::metrics::Metrics;

@@ -18,7 +18,7 @@ fn generate_seeds(target: &str) -> Vec<Vec<u8>> {
     let (created, decider, last_seen) = (Timestamp(900_000), DeciderId(11), Timestamp(999_000));
     let pin = |shard, ended| Pin { shard: name(shard), epoch: 3, ended, created, decider, last_seen };
     let pins = [(RoomKey(1), pin("shard-1", false)), (RoomKey(u128::MAX), pin("b", true))];
-    [&pins[..], &pins[..1], &[]].map(|pins| snapshot::fuzzing::write(header, pins).unwrap()).into()
+    [&pins[..], &pins[..1], &[]].map(|pins| snapshot::encode_pins(header, pins).unwrap()).into()
 }
 
 #[test]

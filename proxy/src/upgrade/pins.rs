@@ -7,12 +7,8 @@
 use std::io;
 
 use proxy_base::clock::Clock;
-use proxy_routing::snapshot::{Decoder, Encoder, FormatError, Header, Sealing};
-use router_core::{
-    pin::Pin,
-    room::RoomKey,
-    router::{Merged, Restored, Router},
-};
+use proxy_routing::snapshot::{FormatError, Header, decode_pins, encode_pins};
+use router_core::router::{Merged, Restored, Router};
 use tokio::io::AsyncWrite;
 
 use super::wire;
@@ -59,7 +55,7 @@ impl PinSender {
 
             for part in pins.chunks(PINS_PER_FRAME) {
                 let header = Header { fingerprint: self.fingerprint, written_at: to_wall(clock.now()) };
-                wire::send_pins(to, &seal(part, header)?).await?;
+                wire::send_pins(to, &encode_pins(header, part)?).await?;
             }
             sent += pins.len();
         }
@@ -67,22 +63,12 @@ impl PinSender {
     }
 }
 
-fn seal(pins: &[(RoomKey, Pin)], header: Header) -> io::Result<Vec<u8>> {
-    let mut encoder = Encoder::new(Sealing::new(Vec::with_capacity(64 * pins.len())), header)?;
-    for (key, pin) in pins {
-        encoder.push(*key, pin)?;
-    }
-
-    let (sealing, _) = encoder.finish()?;
-    Ok(sealing.seal()?.0)
-}
-
 /// Merges a frame of pins into the table, including pins that are marked as ended.
 ///
 /// # Errors
 /// Fails if the frame is corrupt.
 pub(super) fn apply_frame(sealed: &[u8], router: &Router, clock: Clock) -> Result<Restored, FormatError> {
-    let pins = Decoder::new(sealed)?.collect::<Result<Vec<_>, _>>()?;
+    let (_, pins) = decode_pins(sealed)?;
     let (ended, active): (Vec<_>, Vec<_>) = pins.into_iter().partition(|(_, pin)| pin.ended);
 
     let now = clock.now();
@@ -103,6 +89,7 @@ mod tests {
     use proxy_routing::fixtures;
     use router_core::{
         pin::DeciderId,
+        room::RoomKey,
         router::{Route, RouterSettings},
     };
     use tokio::net::UnixStream;
@@ -174,7 +161,7 @@ mod tests {
     #[test]
     fn corrupt_frame_is_rejected() {
         let (router, clock) = (router(1), Clock::system());
-        let mut sealed = seal(&[], Header { fingerprint: 1, written_at: clock.now() }).unwrap();
+        let mut sealed = encode_pins(Header { fingerprint: 1, written_at: clock.now() }, &[]).unwrap();
         assert!(apply_frame(&sealed, &router, clock).is_ok());
         *sealed.last_mut().unwrap() ^= 1;
         assert!(apply_frame(&sealed, &router, clock).is_err());

@@ -19,7 +19,9 @@ pub use self::{
     write::{Encoder, Sealing},
 };
 
-use router_core::time::Timestamp;
+use std::io;
+
+use router_core::{pin::Pin, room::RoomKey, time::Timestamp};
 
 /// First bytes of every snapshot. The last byte (Ctrl-Z) stops terminal output and exposes text-mode conversion.
 const MAGIC: [u8; 8] = *b"ROOMPIN\x1a";
@@ -53,4 +55,28 @@ pub(super) fn max_len(max_pins: usize) -> u64 {
     const NAMES: u64 = MAX_NUMBERED as u64 * (2 + 255 + 9);
     let pins = u64::try_from(max_pins).unwrap_or(u64::MAX).max(10_000_000);
     pins.saturating_mul(1 + PIN_LEN as u64).saturating_add(FRAME + NAMES)
+}
+
+/// Encodes a complete snapshot in memory.
+///
+/// # Errors
+/// Fails if the pins have too many shards or deciders for the format.
+pub fn encode_pins(header: Header, pins: &[(RoomKey, Pin)]) -> io::Result<Vec<u8>> {
+    let mut encoder = Encoder::new(Sealing::new(Vec::with_capacity(64 * pins.len())), header)?;
+    for (key, pin) in pins {
+        encoder.push(*key, pin)?;
+    }
+
+    let (sealing, _) = encoder.finish()?;
+    Ok(sealing.seal()?.0)
+}
+
+/// Decodes a complete snapshot in memory.
+///
+/// # Errors
+/// Fails if the bytes are not a valid snapshot.
+pub fn decode_pins(bytes: &[u8]) -> Result<(Header, Vec<(RoomKey, Pin)>), FormatError> {
+    let mut decoder = Decoder::new(bytes)?;
+    let pins = decoder.by_ref().collect::<Result<_, _>>()?;
+    Ok((decoder.header(), pins))
 }

@@ -25,21 +25,7 @@ fn pin(shard: &str) -> Pin {
 }
 
 fn encode(fingerprint: u64, pins: &[(RoomKey, Pin)]) -> Vec<u8> {
-    let mut encoder = Encoder::new(Sealing::new(Vec::new()), Header { fingerprint, written_at: NOW }).unwrap();
-    for (key, pin) in pins {
-        encoder.push(*key, pin).unwrap();
-    }
-    let (sealing, written) = encoder.finish().unwrap();
-    let (bytes, len) = sealing.seal().unwrap();
-    assert_eq!((written, len), (pins.len() as u64, bytes.len() as u64));
-    bytes
-}
-
-fn decode(bytes: &[u8]) -> Result<(Header, Vec<(RoomKey, Pin)>), FormatError> {
-    let mut decoder = Decoder::new(bytes)?;
-    let header = decoder.header();
-    let pins = decoder.by_ref().collect::<Result<_, _>>()?;
-    Ok((header, pins))
+    encode_pins(Header { fingerprint, written_at: NOW }, pins).unwrap()
 }
 
 fn router_with(max_pins: usize) -> Arc<Router> {
@@ -104,7 +90,7 @@ fn any_pin() -> impl Strategy<Value = (RoomKey, Pin)> {
 proptest! {
     #[test]
     fn pins_round_trip(pins in prop::collection::vec(any_pin(), 0..60), fingerprint: u64) {
-        let (header, back) = decode(&encode(fingerprint, &pins)).unwrap();
+        let (header, back) = decode_pins(&encode(fingerprint, &pins)).unwrap();
         prop_assert_eq!(header, Header { fingerprint, written_at: NOW });
         prop_assert_eq!(back, pins);
     }
@@ -113,17 +99,17 @@ proptest! {
 #[test]
 fn every_bit_flip_and_truncation_is_detected() {
     let good = small();
-    assert_eq!(decode(&good).unwrap().1.len(), 3);
+    assert_eq!(decode_pins(&good).unwrap().1.len(), 3);
     for at in 0..good.len() {
         for bit in 0..8 {
             let mut bad = good.clone();
             bad[at] ^= 1 << bit;
-            assert!(decode(&bad).is_err(), "bit {bit} of byte {at}");
+            assert!(decode_pins(&bad).is_err(), "bit {bit} of byte {at}");
         }
-        assert!(decode(&good[..at]).is_err(), "cut to {at} bytes");
+        assert!(decode_pins(&good[..at]).is_err(), "cut to {at} bytes");
     }
     let longer = [good.as_slice(), b"\n"].concat();
-    assert!(matches!(decode(&longer), Err(FormatError::TrailingBytes)));
+    assert!(matches!(decode_pins(&longer), Err(FormatError::TrailingBytes)));
 }
 
 #[test]
@@ -284,9 +270,9 @@ async fn two_hundred_thousand_pins_survive_a_restart() {
 fn format_is_identical_to_that_of_earlier_releases() {
     for path in released("pins.snapshot") {
         let file = fs::read(path).unwrap();
-        let (header, pins) = decode(&file).unwrap();
+        let (header, pins) = decode_pins(&file).unwrap();
         assert!(pins.len() > 100, "{}", pins.len());
-        assert_eq!(fuzzing::write(header, &pins).unwrap(), file);
+        assert_eq!(encode_pins(header, &pins).unwrap(), file);
     }
 }
 
