@@ -10,11 +10,7 @@ use proxy_routing::{
     snapshot::{OverrideStore, SnapshotWriter},
 };
 use proxy_status::admin::AdminState;
-use tokio::{
-    net::UnixStream,
-    task::JoinHandle,
-    time::{Instant, timeout_at},
-};
+use tokio::{net::UnixStream, task::JoinHandle, time::Instant};
 
 use super::{
     pins::PinSender,
@@ -208,10 +204,6 @@ async fn expect_message(
     limit: Duration,
     is_expected: impl Fn(&Message) -> bool,
 ) -> io::Result<()> {
-    match timeout_at(Instant::now() + limit, wire::receive_message(stream)).await {
-        Ok(Ok(message)) if is_expected(&message) => Ok(()),
-        Ok(Ok(message)) => Err(wire::unexpected(&message)),
-        Ok(Err(error)) => Err(error),
-        Err(_) => Err(io::Error::new(io::ErrorKind::TimedOut, format!("no response within {} s", limit.as_secs()))),
-    }
+    let message = wire::within(limit, wire::receive_message(stream)).await?;
+    if is_expected(&message) { Ok(()) } else { Err(wire::unexpected(&message)) }
 }

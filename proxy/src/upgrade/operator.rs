@@ -3,7 +3,7 @@
 
 use std::{io, path::Path, time::Duration};
 
-use tokio::{net::UnixStream, time::timeout};
+use tokio::net::UnixStream;
 
 use super::{
     wire,
@@ -20,12 +20,8 @@ const RESPONSE_TIMEOUT: Duration = Duration::from_secs(90);
 /// Returns the reason why the upgrade failed. The old process then keeps serving.
 pub(crate) fn upgrade(socket: &Path, if_needed: bool) -> Result<Option<u32>, String> {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
-    let response = runtime.and_then(|runtime| {
-        let timed_out =
-            |_| io::Error::new(io::ErrorKind::TimedOut, format!("no response within {} s", RESPONSE_TIMEOUT.as_secs()));
-        runtime
-            .block_on(async { timeout(RESPONSE_TIMEOUT, request_upgrade(socket, if_needed)).await.map_err(timed_out)? })
-    });
+    let response = runtime
+        .and_then(|runtime| runtime.block_on(wire::within(RESPONSE_TIMEOUT, request_upgrade(socket, if_needed))));
 
     match response {
         Ok(Message::Done { pid }) => Ok(Some(pid)),

@@ -11,10 +11,7 @@ use std::{
 
 use proxy_base::{carry::Sections, clock::Clock};
 use router_core::{router::Router, shard::ShardName};
-use tokio::{
-    net::{TcpListener, UnixStream},
-    time::timeout,
-};
+use tokio::net::{TcpListener, UnixStream};
 
 use super::{
     pins,
@@ -100,8 +97,7 @@ impl Predecessor {
         let Message::Sockets(named) = this.receive_message().await? else {
             return Err(io::Error::new(io::ErrorKind::InvalidData, "expected the list of sockets").into());
         };
-        let passed =
-            timeout(MESSAGE_TIMEOUT, wire::receive_sockets(&this.stream, named.len())).await.map_err(timed_out)??;
+        let passed = wire::within(MESSAGE_TIMEOUT, wire::receive_sockets(&this.stream, named.len())).await?;
         this.sockets = named.into_iter().zip(passed).map(|((role, name), socket)| (role, name, socket)).collect();
         Ok(Some(this))
     }
@@ -181,7 +177,7 @@ impl Predecessor {
         let mut refused = 0;
 
         loop {
-            match timeout(MESSAGE_TIMEOUT, wire::receive(&mut self.stream)).await.map_err(timed_out)?? {
+            match wire::within(MESSAGE_TIMEOUT, wire::receive(&mut self.stream)).await? {
                 Frame::Pins(sealed) => {
                     let result = pins::apply_frame(&sealed, router, clock).map_err(io::Error::other)?;
                     taken += result.restored;
@@ -202,10 +198,6 @@ impl Predecessor {
     }
 
     async fn receive_message(&mut self) -> Result<Message, TakeoverError> {
-        Ok(timeout(MESSAGE_TIMEOUT, wire::receive_message(&mut self.stream)).await.map_err(timed_out)??)
+        Ok(wire::within(MESSAGE_TIMEOUT, wire::receive_message(&mut self.stream)).await?)
     }
-}
-
-fn timed_out(_: tokio::time::error::Elapsed) -> io::Error {
-    io::Error::new(io::ErrorKind::TimedOut, format!("no response within {} s", MESSAGE_TIMEOUT.as_secs()))
 }

@@ -12,6 +12,7 @@ use std::{
     io::{self, IoSlice, IoSliceMut},
     mem::MaybeUninit,
     os::fd::{AsFd, OwnedFd},
+    time::Duration,
 };
 
 use proxy_routing::{
@@ -228,6 +229,12 @@ pub(super) async fn receive_message(from: &mut (impl AsyncRead + Unpin)) -> io::
 pub(super) fn unexpected(message: &Message) -> io::Error {
     let text = format!("{message:?}");
     malformed(format!("unexpected message: {}", text.chars().take(80).collect::<String>()))
+}
+
+/// Waits at most `limit` for the other process.
+pub(super) async fn within<T>(limit: Duration, response: impl Future<Output = io::Result<T>>) -> io::Result<T> {
+    let timed_out = |_| io::Error::new(io::ErrorKind::TimedOut, format!("no response within {} s", limit.as_secs()));
+    tokio::time::timeout(limit, response).await.map_err(timed_out)?
 }
 
 fn malformed(what: String) -> io::Error {
