@@ -6,7 +6,6 @@
 
 mod media_loss;
 pub mod meeting_check;
-mod meeting_hooks;
 pub mod meetings;
 pub mod shard_module;
 pub mod xmpp;

@@ -11,7 +11,6 @@ mod health;
 mod metrics;
 mod page;
 mod predict;
-mod server;
 mod site;
 mod status;
 #[cfg(test)]
@@ -36,6 +35,7 @@ use axum::{
     response::Response,
     routing::{get, post, put},
 };
+use common::http_server::{Limits, Server};
 use parking_lot::Mutex;
 use proxy_api::{media::MediaView, reload::RefusedReload};
 use proxy_base::{liveness::TASKS, readiness::Readiness};
@@ -72,6 +72,18 @@ const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
 const SAVE_TIMEOUT: Duration = Duration::from_secs(5);
 /// Maximum number of concurrent pin table scans and metrics scrapes.
 const MAX_SCANS: usize = 2;
+
+const LIMITS: Limits = Limits {
+    // Enough for a scraper, a few probes and a few operators.
+    max_connections: 128,
+    max_head_bytes: 16 * 1024,
+    max_headers: 100,
+    head_timeout: Duration::from_secs(5),
+    keep_alive: true,
+    max_connection_age: Some(Duration::from_secs(300)),
+    // After a hand-over, requests may run until the process shuts down.
+    drain_timeout: None,
+};
 
 /// Shared state of the admin handlers. Clones refer to the same state.
 #[derive(Clone)]
@@ -305,7 +317,8 @@ pub async fn serve(
     tokio::select! {
         () = page_updates => {}
         () = refreshes => {}
-        () = server::serve(listener, routes(state), handed_over, shutdown) => {}
+        () = shutdown => {}
+        () = Server::new("admin", LIMITS, routes(state)).serve(listener, handed_over) => {}
     }
 }
 
