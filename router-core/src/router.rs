@@ -63,7 +63,7 @@ use crate::{
     shard::{Label, ShardId, ShardName, ShardState},
     shard_set::{Fitness, Shard, ShardSet},
     table::{Table, slot::Slot},
-    time::Timestamp,
+    time::{Timestamp, millis},
 };
 
 /// Initial settings of a [`Router`].
@@ -476,8 +476,4 @@ impl Router {
     fn allow_sweep(&self) {
         self.next_sweep.store(0, Relaxed);
     }
-}
-
-fn millis(duration: Duration) -> u64 {
-    u64::try_from(duration.as_millis()).unwrap_or(u64::MAX)
 }

@@ -290,6 +290,6 @@ fn framed(kind: u8, body: &[u8]) -> Vec<u8> {
     message
 }
 
-fn millis(duration: Duration) -> u64 {
+pub(crate) fn millis(duration: Duration) -> u64 {
     u64::try_from(duration.as_millis()).unwrap_or(u64::MAX)
 }

@@ -27,6 +27,7 @@ use router_core::{
 
 use self::unlearned::{Cause, Unlearned};
 use super::{
+    message::millis,
     servers::Servers,
     session::{Server, UpdateIn},
     spelling,
@@ -333,8 +334,4 @@ impl PeerTable {
         }
         UpdateOutcome::Followed
     }
-}
-
-fn millis(duration: Duration) -> u64 {
-    u64::try_from(duration.as_millis()).unwrap_or(u64::MAX)
 }

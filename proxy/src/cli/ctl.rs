@@ -19,8 +19,6 @@ pub(crate) use self::{args::Ctl, connection::Connection};
 
 /// The proxy rejected the request: the room or shard does not exist, or the shard accepts no rooms.
 const EXIT_REFUSED: u8 = 1;
-/// `EX_UNAVAILABLE` of sysexits.h: the admin port is unreachable.
-const EXIT_UNAVAILABLE: u8 = 69;
 /// `EX_NOPERM` of sysexits.h: the token is missing or wrong.
 const EXIT_NOPERM: u8 = 77;
 
@@ -87,7 +85,7 @@ fn with_client<W: Write>(
                 CtlError::Unreachable { .. }
                 | CtlError::InvalidResponse { .. }
                 | CtlError::TooLarge { .. }
-                | CtlError::Output(_) => EXIT_UNAVAILABLE,
+                | CtlError::Output(_) => super::EXIT_UNAVAILABLE,
             })
         }
     }
