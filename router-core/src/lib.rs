@@ -24,4 +24,6 @@ pub mod router;
 pub mod shard;
 pub mod shard_set;
 mod table;
+#[cfg(test)]
+mod testing;
 pub mod time;

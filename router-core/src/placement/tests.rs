@@ -6,6 +6,7 @@ use super::*;
 use crate::{
     shard::{Labels, ShardState},
     shard_set::Responsiveness,
+    testing::key,
     time::Timestamp,
 };
 
@@ -49,11 +50,6 @@ fn without(set: &ShardSet, gone: ShardId) -> ShardSet {
     left.iter_mut().filter(|s| s.id == gone).for_each(|s| s.state = ShardState::Draining);
     let names: Vec<_> = (0..).map_while(|id| set.name(ShardId(id)).cloned()).collect();
     ShardSet::new(left, names.into())
-}
-
-/// Returns a uniformly distributed key, like those from the keyed hash.
-fn key(n: u64) -> RoomKey {
-    RoomKey((u128::from(mix(n)) << 64) | u128::from(mix(!n)))
 }
 
 fn best(n: u64, set: &ShardSet) -> ShardId {

@@ -2,25 +2,14 @@ use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use super::*;
 use crate::{
-    placement::{candidates, mix, order, pick_random, place},
+    placement::{candidates, order, pick_random, place},
     registry::{Registry, RegistrySettings, ShardInput},
-    room::{Request, RoomKey, RoomName, classify},
+    room::{Request, RoomName, classify},
     shard::{Labels, ShardId, ShardSpec, ShardState},
     shard_set::ShardSet,
+    testing::{key, label, name},
     time::Timestamp,
 };
-
-fn label(text: &str) -> Option<Label> {
-    (!text.is_empty()).then(|| Label::new(text).unwrap())
-}
-
-fn name(text: &str) -> ShardName {
-    ShardName::new(text).unwrap()
-}
-
-fn key(n: u64) -> RoomKey {
-    RoomKey((u128::from(mix(n)) << 64) | u128::from(mix(!n)))
-}
 
 /// Builds shards from name, release and region. A name that starts with `-` marks a draining shard.
 fn shards(list: &[(&str, &str, &str)]) -> Arc<ShardSet> {

@@ -112,14 +112,11 @@ mod tests {
             ShardSpec, ShardState,
             ShardState::{Down, Draining, Ready},
         },
+        testing::name,
     };
 
     const NOW: Timestamp = Timestamp(1);
     const LATER: Timestamp = Timestamp(60_000);
-
-    fn name(text: &str) -> ShardName {
-        ShardName::new(text).unwrap()
-    }
 
     fn registry(initial: Fitness) -> Registry {
         let mut registry = Registry::new(RegistrySettings::default());

@@ -70,14 +70,11 @@ mod tests {
             ShardState::{self, Down, Draining, Ready},
         },
         shard_set::Fitness,
+        testing::name,
         time::Timestamp,
     };
 
     const NOW: Timestamp = Timestamp(1);
-
-    fn name(text: &str) -> ShardName {
-        ShardName::new(text).unwrap()
-    }
 
     fn registry(floor: Protection, a: [Protection; 2], b: [Protection; 2]) -> Registry {
         let mut registry = Registry::new(RegistrySettings::default());

@@ -8,15 +8,14 @@ mod sources;
 use std::time::Duration;
 
 use super::*;
-use crate::agent_check;
-use crate::shard::{
-    ShardSpec,
-    ShardState::{self, Down, Draining, Ready},
+use crate::{
+    agent_check,
+    shard::{
+        ShardSpec,
+        ShardState::{self, Down, Draining, Ready},
+    },
+    testing::name,
 };
-
-pub(super) fn name(name: &str) -> ShardName {
-    ShardName::new(name).unwrap()
-}
 
 fn spec(shard: &str, port: u16) -> ShardSpec {
     ShardSpec { weight: 10, agent_port: Some(6060), ..ShardSpec::new(name(shard), ([127, 0, 0, 1], port).into()) }
@@ -268,17 +267,14 @@ fn disabled_check_no_longer_affects_state() {
 #[test]
 fn new_shard_is_up_without_vote_until_checks_have_verdict() {
     let mut fixture = Fixture::with(&["a"]);
-    let local_vote = |fixture: &Fixture| {
-        fixture.registry.local_votes(Timestamp(fixture.now), |_| true).next().map(|(.., down)| down)
-    };
-    assert_eq!((fixture.state("a"), local_vote(&fixture)), (Ready, None));
+    assert_eq!((fixture.state("a"), fixture.local_vote("a")), (Ready, None));
     fixture.probe("a", ProbeKind::Tcp, true);
-    assert_eq!(local_vote(&fixture), None, "the HTTP check has no result yet");
+    assert_eq!(fixture.local_vote("a"), None, "the HTTP check has no result yet");
     fixture.probe("a", ProbeKind::Http, false);
-    assert_eq!((fixture.state("a"), local_vote(&fixture)), (Ready, None), "one failure of two");
+    assert_eq!((fixture.state("a"), fixture.local_vote("a")), (Ready, None), "one failure of two");
     fixture.probe("a", ProbeKind::Http, true);
-    assert_eq!((fixture.state("a"), local_vote(&fixture)), (Ready, Some(false)));
+    assert_eq!((fixture.state("a"), fixture.local_vote("a")), (Ready, Some(false)));
     let mut fixture = Fixture::with(&["a"]);
     fixture.fail("a", ProbeKind::Http);
-    assert_eq!((fixture.state("a"), local_vote(&fixture)), (Down, Some(true)), "one failing check is enough");
+    assert_eq!((fixture.state("a"), fixture.local_vote("a")), (Down, Some(true)), "one failing check is enough");
 }

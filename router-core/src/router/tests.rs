@@ -21,19 +21,11 @@ mod restore;
 mod votes;
 
 use super::*;
-use crate::registry::ProbeKind;
-use crate::{
-    pin::Pin,
-    shard::{ShardName, ShardSpec},
-};
+use crate::{pin::Pin, registry::ProbeKind, shard::ShardSpec, testing::name};
 
 const TTL: Duration = Duration::from_secs(600);
 const HOLD_DOWN: Duration = Duration::from_secs(30);
 const DECIDER: DeciderId = DeciderId(42);
-
-fn name(name: &str) -> ShardName {
-    ShardName::new(name).unwrap()
-}
 
 fn key(n: u64) -> RoomKey {
     let hash = blake3::hash(&n.to_be_bytes());

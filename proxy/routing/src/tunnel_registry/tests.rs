@@ -1,13 +1,10 @@
-use router_core::room::{KeyHasher, Request, Target, classify};
+use router_core::room::KeyHasher;
 
 use super::*;
 
 fn room(name: &str) -> (RoomKey, RoomName) {
-    let target = format!("/xmpp-websocket?room={name}");
-    match classify(&Request::of(target.as_bytes()), &["room"]) {
-        Ok(Target::Room(name)) => (KeyHasher::default().key(&name), name),
-        other => panic!("not a room: {other:?}"),
-    }
+    let name = RoomName::new("", name);
+    (KeyHasher::default().key(&name), name)
 }
 
 fn seconds(count: u64) -> Duration {

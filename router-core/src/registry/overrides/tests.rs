@@ -4,11 +4,8 @@ use super::*;
 use crate::{
     registry::{Registry, RegistrySettings, ShardEvent, ShardInput},
     shard::ShardSpec,
+    testing::name,
 };
-
-fn name(name: &str) -> ShardName {
-    ShardName::new(name).unwrap()
-}
 
 fn override_of(state: Option<ShardState>, at: u64, by: u64) -> ShardOverride {
     ShardOverride { shard: name("a"), state, weight: None, at: Timestamp(at), by: ReplicaId(by) }

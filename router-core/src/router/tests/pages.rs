@@ -1,17 +1,16 @@
 //! Tests that a conference starts on the shard that served its page.
 
 use super::{
-    preference::{fixture, label, release_of},
+    preference::{fixture, release_of},
     *,
 };
-use crate::{preference::Releases, room::RoomName};
+use crate::{preference::Releases, room::RoomName, testing::label};
 
 const MINUTE: Duration = Duration::from_secs(60);
 
 /// Returns the preference of a request for `release`. An empty string selects no release.
 fn preference_for(fixture: &Fixture, n: u64, release: &str) -> Option<Preference> {
-    let requested = if release.is_empty() { None } else { label(release) };
-    let releases = Releases { requested, tenant: None };
+    let releases = Releases { requested: label(release), tenant: None };
     fixture.router.preference_for_room(key(n), &RoomName::new("", "x"), &releases, fixture.now)
 }
 

@@ -1,11 +1,7 @@
 //! Tests that preferences affect new rooms and no others.
 
 use super::*;
-use crate::shard::Labels;
-
-pub(super) fn label(text: &str) -> Option<Label> {
-    Some(Label::new(text).unwrap())
-}
+use crate::{shard::Labels, testing::label};
 
 /// Creates two releases with two shards each.
 pub(super) fn fixture() -> Fixture {
