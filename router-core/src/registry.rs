@@ -194,13 +194,8 @@ impl Registry {
         }
     }
 
-    /// Applies an override from another replica or a snapshot, unless a newer one is known. The shard does not have to
-    /// be discovered yet.
-    pub fn merge_override(&mut self, shard_override: ShardOverride, now: Timestamp) -> Vec<ShardEvent> {
-        self.merge_overrides([shard_override], now)
-    }
-
-    /// Like [`Self::merge_override`] for each override, but rebuilds the view at most once.
+    /// Applies overrides from another replica or a snapshot, unless newer ones are known. Their shards do not have to
+    /// be discovered yet. The view is rebuilt at most once.
     pub(crate) fn merge_overrides(
         &mut self,
         overrides: impl IntoIterator<Item = ShardOverride>,

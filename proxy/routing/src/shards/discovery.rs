@@ -137,11 +137,6 @@ impl DiscoveryHandle {
         }
     }
 
-    /// Returns the names of the running sources.
-    pub fn sources(&self) -> impl Iterator<Item = &Arc<str>> {
-        self.running.keys()
-    }
-
     /// Applies a new configuration.
     ///
     /// Unchanged sources keep running, new ones are started, and changed ones are restarted under the same name.
@@ -186,13 +181,6 @@ impl DiscoveryHandle {
         for (name, source) in desired {
             let known = known.remove(&name).unwrap_or_default();
             self.start(name, source, known);
-        }
-    }
-
-    /// Stops all sources and waits until none of them can send. Their shards stay in the registry.
-    pub async fn stop(mut self) {
-        for (_, running) in std::mem::take(&mut self.running) {
-            running.stop().await;
         }
     }
 

@@ -51,7 +51,7 @@ fn weight_and_state_overrides_are_set_independently_and_combine() {
     // A release without weight overrides forwards a copy without the weight. It arrives before and after the original.
     let without = ShardOverride { weight: None, ..latest.clone() };
     for it in [&without, latest, &without] {
-        other.merge_override(it.clone(), Timestamp(20));
+        other.merge_overrides([it.clone()], Timestamp(20));
     }
     assert_eq!(observe(&other), (ShardState::Ready, 700, Some(7)));
     set_weight(&mut registry, Some(0), 13);
@@ -64,7 +64,7 @@ fn weight_and_state_overrides_are_set_independently_and_combine() {
 #[test]
 fn local_override_wins_despite_clock_skew() {
     let mut registry = registry(1);
-    registry.merge_override(override_of(Some(ShardState::Down), 5000, 2), Timestamp(10));
+    registry.merge_overrides([override_of(Some(ShardState::Down), 5000, 2)], Timestamp(10));
     set_state(&mut registry, Some(ShardState::Ready), 10);
     assert_eq!(
         (state(&registry), registry.overrides()),
@@ -75,17 +75,17 @@ fn local_override_wins_despite_clock_skew() {
 #[test]
 fn override_applies_to_shard_discovered_later() {
     let mut registry = Registry::new(RegistrySettings::default());
-    assert_eq!(registry.merge_override(override_of(Some(ShardState::Draining), 5, 2), Timestamp(10)), []);
+    assert_eq!(registry.merge_overrides([override_of(Some(ShardState::Draining), 5, 2)], Timestamp(10)), []);
     assert!(list(&mut registry).iter().any(|e| matches!(e, ShardEvent::Changed { to: ShardState::Draining, .. })));
 }
 
 #[test]
 fn override_limit_drops_the_oldest_override_of_a_removed_shard() {
     let mut registry = registry(1);
-    registry.merge_override(override_of(Some(ShardState::Draining), 1, 1), Timestamp(1));
+    registry.merge_overrides([override_of(Some(ShardState::Draining), 1, 1)], Timestamp(1));
     for n in 0..=MAX_SHARD_NAMES as u64 {
         let removed = ShardOverride { shard: name(&format!("s{n}")), ..override_of(Some(ShardState::Down), 2 + n, 1) };
-        assert_eq!(registry.merge_override(removed, Timestamp(10)), []);
+        assert_eq!(registry.merge_overrides([removed], Timestamp(10)), []);
     }
     assert_eq!(registry.overrides().len(), MAX_SHARD_NAMES);
     let kept = ["a", "s0", "s1", "s2", "s4096"].map(|shard| registry.overrides.get(&name(shard)).is_some());
@@ -130,8 +130,8 @@ proptest! {
     ) {
         let (mut one, mut other) = (registry(1), registry(2));
         let last = overrides.iter().map(|it| (it.at, it.by)).max();
-        overrides.iter().for_each(|it| _ = one.merge_override(it.clone(), Timestamp(9)));
-        shuffled.iter().chain(&shuffled).for_each(|it| _ = other.merge_override(it.clone(), Timestamp(9)));
+        overrides.iter().for_each(|it| _ = one.merge_overrides([it.clone()], Timestamp(9)));
+        shuffled.iter().chain(&shuffled).for_each(|it| _ = other.merge_overrides([it.clone()], Timestamp(9)));
         prop_assert_eq!(one.overrides(), other.overrides());
         prop_assert_eq!(state(&one), state(&other));
         prop_assert_eq!(one.overrides().first().map(|it| (it.at, it.by)), last);

@@ -25,7 +25,7 @@ use router_core::cluster::{Node, ReplicaId};
 use tokio::sync::{oneshot, watch};
 
 use super::{
-    counters::{Counters, LinkOutcome, Side},
+    counters::{Counters, LinkOutcome},
     hello::Hello,
     lanes::{LaneBounds, Lanes},
 };
@@ -40,8 +40,6 @@ pub struct LinkInfo {
     pub node: Node,
     /// Negotiated protocol version, which is the newest that both sides support.
     pub version: u16,
-    /// Side that opened the connection.
-    pub side: Side,
     /// Queued bytes of the urgent and the bulk lane.
     pub waiting: (usize, usize),
     /// Age of the oldest queued urgent frame.
@@ -69,7 +67,6 @@ struct LinkRecord {
     node: Node,
     tag: u64,
     version: u16,
-    side: Side,
     lanes: Arc<Lanes>,
     /// Channel that closes when the link's last event has been sent.
     ended: oneshot::Receiver<()>,
@@ -145,13 +142,13 @@ impl Table {
             None => {}
         }
 
-        Admission::Link(self.put(&mut inner, other.node, tag, version, Side::Accepted))
+        Admission::Link(self.put(&mut inner, other.node, tag, version))
     }
 
-    fn put(&self, inner: &mut Inner, node: Node, tag: u64, version: u16, side: Side) -> LinkRegistration {
+    fn put(&self, inner: &mut Inner, node: Node, tag: u64, version: u16) -> LinkRegistration {
         let lanes = Arc::new(Lanes::new(self.bounds));
         let (ended, ending) = oneshot::channel();
-        let entry = LinkRecord { node, tag, version, side, lanes: Arc::clone(&lanes), ended: ending };
+        let entry = LinkRecord { node, tag, version, lanes: Arc::clone(&lanes), ended: ending };
         let replaced = inner.links.insert(node.id, entry).map(|replaced| {
             replaced.lanes.kill();
             replaced.ended
@@ -195,7 +192,6 @@ impl Table {
         let info = |link: &LinkRecord| LinkInfo {
             node: link.node,
             version: link.version,
-            side: link.side,
             waiting: link.lanes.waiting(),
             lag: link.lanes.lag(),
         };
@@ -230,7 +226,7 @@ impl DialClaim {
 
         // Release the claim under the same lock, so that an acceptor always sees either the claim or the link.
         inner.claims.remove(&self.id);
-        Ok(self.table.put(&mut inner, node, tag, version, Side::Dialled))
+        Ok(self.table.put(&mut inner, node, tag, version))
     }
 }
 

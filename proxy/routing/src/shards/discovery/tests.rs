@@ -59,7 +59,6 @@ async fn static_list_is_sent_once_without_hold_down_and_replaced_on_reload() {
     handle.replace(&Shards::default()).await;
     assert_eq!(listed(inputs.try_recv().unwrap()), ("static".into(), vec![], Duration::ZERO));
     assert!(inputs.try_recv().is_err());
-    handle.stop().await;
 }
 
 #[tokio::test]
