@@ -3,6 +3,8 @@
 //! One error has many causes: nginx closes a connection both for a missing PROXY header and for an unknown host. The
 //! diagnosis therefore repeats a request with other settings, and reports those that work. It runs beside the health
 //! check, and never delays it.
+//!
+//! The diagnosis requests the BOSH path. Clients depend on it, whereas a shard may treat the checked path specially.
 
 mod advice;
 mod trial;
@@ -10,6 +12,7 @@ mod trial;
 use std::{io, net::SocketAddr, time::Duration};
 
 use proxy_base::local_error;
+use proxy_config::defaults::BOSH_PATH;
 use router_core::{registry::ShardInput, shard::ShardName};
 use tokio::{
     sync::{mpsc, watch},
@@ -20,8 +23,6 @@ use trial::Trial;
 use super::{Check, ProbeError};
 use crate::shards::connect::Transport;
 
-/// The path that the diagnosis requests. Clients depend on it, whereas a shard may treat the checked path specially.
-const BOSH_PATH: &str = "/http-bind";
 /// Interval at which a diagnosis is repeated while the health check's result stays the same.
 const REPEAT_INTERVAL: Duration = Duration::from_secs(60);
 

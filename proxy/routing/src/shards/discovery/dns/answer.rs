@@ -15,6 +15,7 @@ use std::{
 };
 
 use router_core::{
+    agent_check::MAX_WEIGHT,
     shard::{Labels, ShardName, ShardSpec, ShardState},
     shard_set::ShardSet,
 };
@@ -25,8 +26,6 @@ use super::super::DiscoveryError;
 pub(super) const MAX_RECORDS: usize = 1_024;
 /// Maximum number of addresses per shard.
 pub(super) const MAX_ADDRESSES: usize = proxy_config::MAX_SHARD_ADDRESSES;
-/// Maximum weight of a shard, the same as in HAProxy.
-const MAX_WEIGHT: u16 = 256;
 
 /// The relevant fields of an SRV record.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
