@@ -10,16 +10,16 @@ use serde::{Deserialize, Serialize};
 use crate::{shard::ShardName, time::Timestamp};
 
 /// `CAUSE_MASK` selects the bits of a [`DeciderId`] that record why a decision was made. They are `AUTOMATIC` if the
-/// proxy decided by itself, and `ORDERED` if the decision follows from an operator's order.
+/// proxy decided by itself, and `BY_OPERATOR` if the decision follows from an operator's action.
 const CAUSE_MASK: u64 = 0xff_ffff;
 const AUTOMATIC: u64 = 0xa0_70a0;
-const ORDERED: u64 = AUTOMATIC + 1;
+const BY_OPERATOR: u64 = AUTOMATIC + 1;
 
 /// Identifies the process that made a decision. A replica picks a new random value at each start.
 ///
 /// The low 24 bits record whether the decision was automatic or ordered by an operator. That information is kept in
 /// this ID because all releases store and forward the ID unchanged. Earlier releases fill these bits with random
-/// values, and their decisions count as an operator's orders.
+/// values, and their decisions count as an operator's.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(transparent)]
 pub struct DeciderId(pub u64);
@@ -35,12 +35,12 @@ impl DeciderId {
     /// Returns the identifier of the deciding process, which is the same for all of its decisions.
     #[must_use]
     pub fn process(self) -> Self {
-        if self.0 & CAUSE_MASK == ORDERED { self.automatic() } else { self }
+        if self.0 & CAUSE_MASK == BY_OPERATOR { self.automatic() } else { self }
     }
 
-    /// Returns this ID marked for a decision that follows from an operator's order.
-    pub(crate) fn ordered(self) -> Self {
-        if self.is_automatic() { Self(self.0 & !CAUSE_MASK | ORDERED) } else { self }
+    /// Returns this ID marked for a decision that follows from an operator's action.
+    pub(crate) fn by_operator(self) -> Self {
+        if self.is_automatic() { Self(self.0 & !CAUSE_MASK | BY_OPERATOR) } else { self }
     }
 
     pub(crate) fn is_automatic(self) -> bool {

@@ -51,7 +51,7 @@ use self::{calls::CallTable, load::ExtraLoads, pages::Pages};
 pub use self::{
     carried::Carried,
     media_loss::MediaReports,
-    outcome::{Decision, Merged, Outcome, PinError, PinView, Refusal, Restored, Route},
+    outcome::{Decision, Merged, PinEffect, PinError, PinView, Refusal, Restored, Route},
 };
 use crate::{
     pin::DeciderId,
@@ -63,7 +63,7 @@ use crate::{
     shard::{Label, ShardId, ShardName, ShardState},
     shard_set::{Fitness, Shard, ShardSet},
     table::{Table, slot::Slot},
-    time::Timestamp,
+    time::{Timestamp, millis},
 };
 
 /// Initial settings of a [`Router`].
@@ -92,7 +92,7 @@ pub struct RouterSettings {
 ///     pin::DeciderId,
 ///     registry::{RegistrySettings, ShardInput},
 ///     room::{KeyHasher, RoomName},
-///     router::{Outcome, Route, Router, RouterSettings},
+///     router::{PinEffect, Route, Router, RouterSettings},
 ///     shard::{ShardName, ShardSpec},
 ///     time::Timestamp,
 /// };
@@ -118,7 +118,7 @@ pub struct RouterSettings {
 /// let key = KeyHasher::new(b"cluster secret").key(&RoomName::new("acme", "standup"));
 /// assert_eq!(router.route(key, now), Route::Unknown);
 /// let decision = router.decide(key, now, &[], None)?;
-/// assert_eq!(decision.outcome, Outcome::Made);
+/// assert_eq!(decision.outcome, PinEffect::Made);
 ///
 /// // Later requests find the same shard.
 /// assert_eq!(router.route(key, now + Duration::from_secs(60)), Route::Pinned(decision.shard));
@@ -292,13 +292,13 @@ impl Router {
     /// Returns the releases that apply to a request for this room if the request does not select a release.
     #[must_use]
     pub fn usual_releases(&self, name: &RoomName) -> Releases {
-        Releases { asked: None, tenant: self.rules.load().tenants.get(name.tenant()).cloned() }
+        Releases { requested: None, tenant: self.rules.load().tenants.get(name.tenant()).cloned() }
     }
 
     /// Returns the preference that a new decision did not satisfy. Returns `None` if the room was already pinned.
     #[must_use]
     pub fn missed(&self, decision: Decision, preference: Option<&Preference>) -> Option<Missed> {
-        if decision.outcome == Outcome::Found {
+        if decision.outcome == PinEffect::Found {
             return None;
         }
 
@@ -338,7 +338,7 @@ impl Router {
 
     /// Like [`Self::route`], but does not refresh the pin.
     #[must_use]
-    pub fn look(&self, key: RoomKey, now: Timestamp) -> Route {
+    pub fn peek(&self, key: RoomKey, now: Timestamp) -> Route {
         self.find(key, now, |_| {})
     }
 
@@ -374,7 +374,7 @@ impl Router {
         now: Timestamp,
         preference: impl FnOnce() -> Option<Preference>,
     ) -> Option<ShardId> {
-        match self.look(key, now) {
+        match self.peek(key, now) {
             Route::Pinned(shard) | Route::Awaited(shard) => Some(shard),
             Route::Unknown => self.place(key, &self.set.load(), &[], preference().as_ref()),
             Route::Lost(_) => self.place(key, self.set.load().for_failover(), &[], preference().as_ref()),
@@ -476,8 +476,4 @@ impl Router {
     fn allow_sweep(&self) {
         self.next_sweep.store(0, Relaxed);
     }
-}
-
-fn millis(duration: Duration) -> u64 {
-    u64::try_from(duration.as_millis()).unwrap_or(u64::MAX)
 }

@@ -15,7 +15,7 @@ use std::{io, sync::Arc, task::Context, time::Duration};
 
 use futures_util::future::BoxFuture;
 use proxy_http::{
-    http1::transport::Transport,
+    http1::Transport,
     info::RequestInfo,
     join_steps::party,
     limits::Reservation,
@@ -35,7 +35,7 @@ use router_core::{
 
 pub(crate) use self::resumption::is_known_resumption;
 use self::{
-    evidence::Verdict,
+    evidence::MoveAction,
     join::JoinWatch,
     observer::Observer,
     ping::Ping,
@@ -81,18 +81,18 @@ impl XmppSession {
         })
     }
 
-    fn verdict(&self, room: RoomKey) -> Verdict<'_> {
-        self.verdict_from(self.observer.as_deref(), |rules| self.meetings.modules.keeps_rules(room, rules))
+    fn move_action(&self, room: RoomKey) -> MoveAction<'_> {
+        self.decide_move_action(self.observer.as_deref(), |rules| self.meetings.modules.keeps_rules(room, rules))
     }
 
     /// Decides for both a move and a prediction.
-    fn verdict_from<'a>(&self, observer: Option<&'a Observer>, is_kept: impl Fn(&str) -> bool) -> Verdict<'a> {
+    fn decide_move_action<'a>(&self, observer: Option<&'a Observer>, is_kept: impl Fn(&str) -> bool) -> MoveAction<'a> {
         let policy = self.meetings.check.rejoin();
         if let Some(observer) = observer {
-            return self.participant.verdict(observer, &policy, is_kept);
+            return self.participant.move_action(observer, &policy, is_kept);
         }
 
-        Verdict::Reload(match (policy.is_enabled(), policy.may_ask_later()) {
+        MoveAction::Reload(match (policy.is_enabled(), policy.may_ask_later()) {
             (false, _) => Reason::RejoinOff,
             (true, false) => Reason::Application,
             (true, true) => Reason::Unobserved,
@@ -200,24 +200,24 @@ impl XmppHooks for XmppSession {
             modules.freeze(room, name);
         }
 
-        let verdict = self.verdict(room);
-        match verdict {
-            Verdict::Rejoin(_) => {
+        let action = self.move_action(room);
+        match action {
+            MoveAction::Rejoin(_) => {
                 tracing::debug!(%room, "asking the client of a moved room to rejoin");
                 routing.metrics.rejoin_requests.inc();
             }
-            Verdict::Leave(..) => {
+            MoveAction::Leave(..) => {
                 tracing::debug!(%room, "asking the recorder or mobile app of a moved room to leave");
             }
             // A client that is closing this tunnel is not logged here. Whether it has to reload is decided when it
             // tries to resume.
-            Verdict::Reload(reason) if !self.is_closing() => log_reload(room, reason),
-            Verdict::Reload(_) => {}
+            MoveAction::Reload(reason) if !self.is_closing() => log_reload(room, reason),
+            MoveAction::Reload(_) => {}
         }
 
         let lost = LostSession {
-            rejoin_frames: frame(verdict),
-            is_leaving: matches!(verdict, Verdict::Leave(..)),
+            rejoin_frames: frame(action),
+            is_leaving: matches!(action, MoveAction::Leave(..)),
             client_at_boundary: self.client_frames.at_boundary(),
         };
         self.observer = None;

@@ -15,9 +15,9 @@ use router_core::time::Timestamp;
 use serde::{Deserialize, Serialize};
 
 pub use self::{
-    attempt::{Failure, Step, Subject, TokenError},
+    attempt::{JoinFailure, Step, Subject, TokenError},
     bridge::BridgeCounters,
-    tally::{Counts, Verdict},
+    tally::{Counts, FailureSummary},
 };
 use self::{bridge::BridgeWatch, tally::Tally};
 
@@ -37,7 +37,7 @@ pub struct Failing {
     pub subject: Subject,
     /// The bridge's name, if the subject is media.
     pub bridge: Option<String>,
-    pub verdict: Verdict,
+    pub summary: FailureSummary,
     /// Whether nobody can meet on the shard because of it.
     pub is_outage: bool,
 }
@@ -48,12 +48,12 @@ impl Account {
     }
 
     /// Records a failure. `party` is a hash of the client's room or address, of which only six bits are kept.
-    pub(crate) fn fail(&mut self, subject: Subject, failure: Failure, party: u64, now: Timestamp) {
+    pub(crate) fn fail(&mut self, subject: Subject, failure: JoinFailure, party: u64, now: Timestamp) {
         let tally = self.subjects.entry(subject).or_default();
         tally.fail(1, failure, party, now);
 
         // While other pages are found, a missing one has a name that a scanner has chosen.
-        let is_wrong_path = subject.step() == Step::Page && failure == Failure::Status(404);
+        let is_wrong_path = subject.step() == Step::Page && failure == JoinFailure::Status(404);
         if failure.points_to_site() && !is_wrong_path {
             tally.remember(failure, party, now);
         }
@@ -73,23 +73,23 @@ impl Account {
     }
 
     /// Ends the series of failures that have a known explanation, so that they are not reported later either.
-    pub fn excuse(&mut self, is_explained: impl Fn(Subject, Failure) -> bool) {
+    pub fn remove_explained(&mut self, is_explained: impl Fn(Subject, JoinFailure) -> bool) {
         for (subject, tally) in &mut self.subjects {
-            tally.excuse(|failure| is_explained(*subject, failure));
+            tally.remove_explained(|failure| is_explained(*subject, failure));
         }
     }
 
     pub fn failing(&self, now: Timestamp) -> Vec<Failing> {
         let works = |watch: &BridgeWatch| {
             let recent = watch.tally.recent(now);
-            recent.attempts > recent.failures && watch.tally.verdict(now).is_none()
+            recent.attempts > recent.failures && watch.tally.summary(now).is_none()
         };
         let has_working_bridge = self.bridges.values().any(works);
 
         let failing = self.tallies().filter_map(|(subject, bridge, tally)| {
-            let verdict = tally.verdict(now)?;
+            let summary = tally.summary(now)?;
             let is_outage = tally.is_outage(subject, now) && !(bridge.is_some() && has_working_bridge);
-            Some(Failing { subject, bridge: bridge.cloned(), verdict, is_outage })
+            Some(Failing { subject, bridge: bridge.cloned(), summary, is_outage })
         });
         failing.collect()
     }

@@ -39,7 +39,7 @@ use tokio::sync::{mpsc, oneshot, watch};
 
 use crate::replicas::{
     carried::Predecessor,
-    mesh::{MeshHandle, Outcome},
+    mesh::{LinkOutcome, MeshHandle},
     predictions::Predictions,
     reports::Reports,
     statuses::Statuses,
@@ -58,7 +58,7 @@ enum Command {
     PlaceRoom { key: RoomKey, preference: Option<Preference>, reply: oneshot::Sender<Result<Decision, Refusal>> },
     /// Applies an operator's override of a shard's state. Acknowledged once the shard registry has applied the
     /// override.
-    Override { order: ShardInput, ack: oneshot::Sender<()> },
+    Override { input: ShardInput, ack: oneshot::Sender<()> },
     /// Replicates a pin that an operator has changed.
     Changed(RoomKey),
     /// Records that `shard` served the page of a room that has no pin.
@@ -104,7 +104,7 @@ pub struct Link {
 pub struct View {
     pub members: Vec<Member>,
     /// The members and discovered peers that have no link, with the reason.
-    pub unreachable: BTreeMap<SocketAddr, Outcome>,
+    pub unreachable: BTreeMap<SocketAddr, LinkOutcome>,
     /// The DNS problem that may have left a running replica out of the peer list.
     pub lookup_problem: Option<String>,
     /// Whether a message was too long to be sent.
@@ -204,9 +204,9 @@ impl ClusterHandle {
 
     /// Applies an operator's override of a shard's state and replicates it. Returns false if this replica has left the
     /// cluster.
-    pub(crate) async fn order(&self, input: ShardInput) -> bool {
+    pub(crate) async fn apply_override(&self, input: ShardInput) -> bool {
         let (ack, reply) = oneshot::channel();
-        self.send(Command::Override { order: input, ack }).await.is_ok() && reply.await.is_ok()
+        self.send(Command::Override { input, ack }).await.is_ok() && reply.await.is_ok()
     }
 
     /// Replicates a pin that an operator has changed.

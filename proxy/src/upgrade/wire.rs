@@ -12,6 +12,7 @@ use std::{
     io::{self, IoSlice, IoSliceMut},
     mem::MaybeUninit,
     os::fd::{AsFd, OwnedFd},
+    time::Duration,
 };
 
 use proxy_routing::{
@@ -114,8 +115,8 @@ pub(crate) enum Message {
         ticket: u64,
         question: Query,
         /// The request's shard preference.
-        #[serde(default, skip_serializing_if = "Option::is_none")]
-        wish: Option<Preference>,
+        #[serde(rename = "wish", default, skip_serializing_if = "Option::is_none")]
+        preference: Option<Preference>,
     },
     /// Response to an `Ask`.
     Answer { ticket: u64, answer: QueryResult },
@@ -132,8 +133,8 @@ pub(crate) enum Message {
 }
 
 impl From<RemoteClose> for Message {
-    fn from(order: RemoteClose) -> Self {
-        match order {
+    fn from(request: RemoteClose) -> Self {
+        match request {
             RemoteClose::Room { key, shards } => Self::CloseRoom { key, shards },
             RemoteClose::Shard(shard) => Self::CloseShard(shard),
         }
@@ -228,6 +229,12 @@ pub(super) async fn receive_message(from: &mut (impl AsyncRead + Unpin)) -> io::
 pub(super) fn unexpected(message: &Message) -> io::Error {
     let text = format!("{message:?}");
     malformed(format!("unexpected message: {}", text.chars().take(80).collect::<String>()))
+}
+
+/// Waits at most `limit` for the other process.
+pub(super) async fn within<T>(limit: Duration, response: impl Future<Output = io::Result<T>>) -> io::Result<T> {
+    let timed_out = |_| io::Error::new(io::ErrorKind::TimedOut, format!("no response within {} s", limit.as_secs()));
+    tokio::time::timeout(limit, response).await.map_err(timed_out)?
 }
 
 fn malformed(what: String) -> io::Error {

@@ -2,25 +2,14 @@ use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use super::*;
 use crate::{
-    placement::{candidates, mix, order, pick_random, place},
+    placement::{candidates, order, pick_random, place},
     registry::{Registry, RegistrySettings, ShardInput},
-    room::{Request, RoomKey, RoomName, classify},
+    room::{Request, RoomName, classify},
     shard::{Labels, ShardId, ShardSpec, ShardState},
     shard_set::ShardSet,
+    testing::{key, label, name},
     time::Timestamp,
 };
-
-fn label(text: &str) -> Option<Label> {
-    (!text.is_empty()).then(|| Label::new(text).unwrap())
-}
-
-fn name(text: &str) -> ShardName {
-    ShardName::new(text).unwrap()
-}
-
-fn key(n: u64) -> RoomKey {
-    RoomKey((u128::from(mix(n)) << 64) | u128::from(mix(!n)))
-}
 
 /// Builds shards from name, release and region. A name that starts with `-` marks a draining shard.
 fn shards(list: &[(&str, &str, &str)]) -> Arc<ShardSet> {
@@ -173,7 +162,7 @@ fn release_precedence_is_parameter_then_page_then_tenant() {
         let releases = releases(&rules(), Request { referer: page, ..Request::of(target.as_bytes()) });
         assert_eq!(releases.with_page(label("r7")), label(release), "{target}");
     }
-    let tenants = Releases { asked: None, tenant: label("r7") };
+    let tenants = Releases { requested: None, tenant: label("r7") };
     assert_eq!((tenants.with_page(label("r1")), tenants.with_page(None)), (label("r1"), label("r7")));
 }
 

@@ -1,6 +1,6 @@
 //! Lifecycle of pins: tunnel counts, operator actions, listing and expiry.
 
-use super::{Outcome, PinError, PinView, Router, Slot, outcome::PreviousPin};
+use super::{PinEffect, PinError, PinView, Router, Slot, outcome::PreviousPin};
 use crate::{
     pin::Pin,
     room::RoomKey,
@@ -59,7 +59,7 @@ impl Router {
     ///
     /// # Errors
     /// Fails if the shard does not exist, or if the room is new and the table is full.
-    pub fn pin(&self, key: RoomKey, shard: &ShardName, now: Timestamp) -> Result<Outcome, PinError> {
+    pub fn pin(&self, key: RoomKey, shard: &ShardName, now: Timestamp) -> Result<PinEffect, PinError> {
         let found = self.set.load().by_name(shard.as_str()).map(|s| s.id);
         let shard = found.ok_or(PinError::UnknownShard)?;
         match self.try_pin(key, shard, now) {
@@ -68,17 +68,17 @@ impl Router {
         }
     }
 
-    fn try_pin(&self, key: RoomKey, shard: ShardId, now: Timestamp) -> Result<Outcome, PinError> {
+    fn try_pin(&self, key: RoomKey, shard: ShardId, now: Timestamp) -> Result<PinEffect, PinError> {
         let mut entry = self.table.lock_slot(key);
         let previous = entry.slot().map_or(PreviousPin::None, |slot| self.previous_pin(slot, now));
         if previous != PreviousPin::Live(shard) {
-            self.put_as(self.decider.ordered(), &mut entry, shard, now).map_err(|Full| PinError::TableFull)?;
+            self.put_as(self.decider.by_operator(), &mut entry, shard, now).map_err(|Full| PinError::TableFull)?;
         }
         // Touching the pin marks it as used by another request, so that `decide_again` cannot undo the operator's
         // choice.
         entry.slot().inspect(|slot| slot.touch(now));
 
-        Ok(Outcome::of(previous, shard))
+        Ok(PinEffect::of(previous, shard))
     }
 
     /// Removes a room's pin at an operator's request, and returns whether there was one. The next request places the

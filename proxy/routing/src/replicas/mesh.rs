@@ -47,6 +47,7 @@ use parking_lot::Mutex;
 use proxy_base::{liveness::TASKS, log::LogThrottle};
 use proxy_config::Peer;
 use router_core::cluster::{Lane, Node, ReplicaId};
+use serde::Serialize;
 use tokio::{
     net::TcpListener,
     sync::{mpsc, watch},
@@ -55,7 +56,7 @@ use tokio::{
 
 pub(crate) use self::{advertise::AdvertiseError, table::LinkInfo};
 pub use self::{
-    counters::{Counters, Direction, Outcome, Side},
+    counters::{Counters, Direction, LinkOutcome, Side},
     frame::{MAX_BULK_BYTES, MAX_URGENT_BYTES},
     lanes::{LaneBounds, Sent},
     noise::Keys,
@@ -203,6 +204,14 @@ impl MeshHandle {
         sent
     }
 
+    /// Queues an urgent frame that consists of `frame_type` and the message as JSON. A failure is ignored.
+    pub(super) fn send_json(&self, to: ReplicaId, frame_type: u8, message: &impl Serialize) {
+        let mut frame = vec![frame_type];
+        if serde_json::to_writer(&mut frame, message).is_ok() {
+            let _ = self.send(to, Lane::Urgent, frame.into());
+        }
+    }
+
     /// Dials an address immediately and retries for 30 s, unless there is already a link to it. Calls for the same
     /// address within one second are coalesced.
     pub fn dial(&self, address: SocketAddr) {
@@ -244,9 +253,10 @@ impl MeshHandle {
         }
     }
 
-    /// Returns the address of a peer that permanently rejects this replica, with the reason (see [`Outcome::refusal`]).
+    /// Returns the address of a peer that permanently rejects this replica, with the reason (see
+    /// [`LinkOutcome::refusal`]).
     #[must_use]
-    pub fn refusal(&self) -> Option<(SocketAddr, Outcome)> {
+    pub fn refusal(&self) -> Option<(SocketAddr, LinkOutcome)> {
         self.targets.failures().into_iter().find(|(_, outcome)| outcome.refusal().is_some())
     }
 
@@ -256,7 +266,7 @@ impl MeshHandle {
     }
 
     /// Returns the discovered peers that have no link, with the reason.
-    pub(crate) fn unlinked(&self) -> impl Iterator<Item = (SocketAddr, Outcome)> {
+    pub(crate) fn unlinked(&self) -> impl Iterator<Item = (SocketAddr, LinkOutcome)> {
         self.targets.failures().into_iter().filter(|(address, _)| !self.shared.table.is_linked(*address, None))
     }
 
@@ -347,7 +357,7 @@ impl Shared {
     }
 
     /// Logs why an authenticated replica is rejected as incompatible.
-    fn log_incompatible(&self, other: &Hello, reason: Outcome) {
+    fn log_incompatible(&self, other: &Hello, reason: LinkOutcome) {
         if !self.should_warn() {
             return;
         }
@@ -355,11 +365,11 @@ impl Shared {
         let replica = other.node.id;
         let address = other.node.address;
         match reason {
-            Outcome::RoomKey => tracing::warn!(
+            LinkOutcome::RoomKey => tracing::warn!(
                 %replica, %address,
                 "refused a replica whose rooms.key_file or rooms.tenant_in_key differs; both must be the same on all replicas"
             ),
-            Outcome::SameAddress => tracing::warn!(
+            LinkOutcome::SameAddress => tracing::warn!(
                 %replica, %address,
                 "refused a replica that advertises the same address as this one; set cluster.advertise on each to the \
                  address at which the others reach it"

@@ -6,7 +6,6 @@
 
 mod dns;
 mod error;
-mod fixed;
 mod kube;
 pub mod kube_api;
 mod problems;
@@ -138,11 +137,6 @@ impl DiscoveryHandle {
         }
     }
 
-    /// Returns the names of the running sources.
-    pub fn sources(&self) -> impl Iterator<Item = &Arc<str>> {
-        self.running.keys()
-    }
-
     /// Applies a new configuration.
     ///
     /// Unchanged sources keep running, new ones are started, and changed ones are restarted under the same name.
@@ -187,13 +181,6 @@ impl DiscoveryHandle {
         for (name, source) in desired {
             let known = known.remove(&name).unwrap_or_default();
             self.start(name, source, known);
-        }
-    }
-
-    /// Stops all sources and waits until none of them can send. Their shards stay in the registry.
-    pub async fn stop(mut self) {
-        for (_, running) in std::mem::take(&mut self.running) {
-            running.stop().await;
         }
     }
 
@@ -290,6 +277,16 @@ pub fn source_names(config: &Shards) -> impl Iterator<Item = Arc<str>> {
     sources(config).into_iter().map(|(name, _)| name)
 }
 
+/// Sends the list of static shards once. There is no hold-down, because removing a shard from the configuration is
+/// deliberate.
+async fn report_fixed(shards: Vec<ShardSpec>, reporter: Reporter) {
+    let count = shards.len();
+    if reporter.send_list(shards, Duration::ZERO).await {
+        reporter.answered(count);
+    }
+    reporter.settled();
+}
+
 /// Returns the sources that look their shards up, which are all but the list of static addresses.
 pub fn lookups(config: &Shards) -> router_core::registry::Lookups {
     let lookup = |(name, source)| match source {
@@ -312,7 +309,7 @@ enum Source {
 impl Source {
     async fn run(self, reporter: Reporter, known: dns::KnownAddresses, shards: watch::Receiver<Arc<ShardSet>>) {
         match self {
-            Self::Fixed(shards) => fixed::run(shards, reporter).await,
+            Self::Fixed(shards) => report_fixed(shards, reporter).await,
             Self::StaticHosts(shard) => dns::run(shard.source.clone(), Some((shard, known)), reporter, shards).await,
             Self::Dns(dns) => dns::run(dns, None, reporter, shards).await,
             Self::Kubernetes(kube) => kube::run(kube, reporter).await,

@@ -31,8 +31,8 @@ pub(super) fn probe(fixture: &Fixture, shard: &str, ok: bool) {
 }
 
 fn local_vote(fixture: &Fixture, shard: &str) -> Option<(bool, u32)> {
-    let opinions = fixture.router.opinions(fixture.now);
-    let found: Vec<_> = opinions.into_iter().filter(|(known, ..)| *known == name(shard)).collect();
+    let votes = fixture.router.local_votes(fixture.now);
+    let found: Vec<_> = votes.into_iter().filter(|(known, ..)| *known == name(shard)).collect();
     assert!(found.len() <= 1);
     found.first().map(|&(_, down, rooms)| (down, rooms))
 }
@@ -105,10 +105,10 @@ fn route_matches_truth_table_of_local_view_and_votes() {
                 let a = fixture.id("a");
                 match route {
                     Route::Lost(from) => {
-                        assert_eq!(decided, Ok(Decision { shard: a, outcome: Outcome::Moved { from } }), "{case}");
+                        assert_eq!(decided, Ok(Decision { shard: a, outcome: PinEffect::Moved { from } }), "{case}");
                     }
                     Route::Pinned(shard) => {
-                        assert_eq!(decided, Ok(Decision { shard, outcome: Outcome::Found }), "{case}");
+                        assert_eq!(decided, Ok(Decision { shard, outcome: PinEffect::Found }), "{case}");
                     }
                     _ => assert_eq!(decided, Err(Refusal::Awaited), "{case}"),
                 }

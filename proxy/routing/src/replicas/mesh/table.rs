@@ -25,7 +25,7 @@ use router_core::cluster::{Node, ReplicaId};
 use tokio::sync::{oneshot, watch};
 
 use super::{
-    counters::{Counters, Outcome, Side},
+    counters::{Counters, LinkOutcome},
     hello::Hello,
     lanes::{LaneBounds, Lanes},
 };
@@ -40,8 +40,6 @@ pub struct LinkInfo {
     pub node: Node,
     /// Negotiated protocol version, which is the newest that both sides support.
     pub version: u16,
-    /// Side that opened the connection.
-    pub side: Side,
     /// Queued bytes of the urgent and the bulk lane.
     pub waiting: (usize, usize),
     /// Age of the oldest queued urgent frame.
@@ -69,7 +67,6 @@ struct LinkRecord {
     node: Node,
     tag: u64,
     version: u16,
-    side: Side,
     lanes: Arc<Lanes>,
     /// Channel that closes when the link's last event has been sent.
     ended: oneshot::Receiver<()>,
@@ -94,7 +91,7 @@ pub(super) enum Admission {
     Duplicate(u64),
     /// The decision must be retried after the table has changed.
     Wait,
-    Rejected(Outcome),
+    Rejected(LinkOutcome),
 }
 
 impl Table {
@@ -117,13 +114,13 @@ impl Table {
 
     /// Records that a dial to the replica `id` is in progress, until the returned guard is dropped. Fails if there is
     /// already a link or another dial to that replica (rule 1 in the module documentation).
-    pub(super) fn claim(self: &Arc<Self>, id: ReplicaId) -> Result<DialClaim, Outcome> {
+    pub(super) fn claim(self: &Arc<Self>, id: ReplicaId) -> Result<DialClaim, LinkOutcome> {
         let mut inner = self.lock();
         if inner.leaving {
-            return Err(Outcome::Leaving);
+            return Err(LinkOutcome::Leaving);
         }
         if inner.links.contains_key(&id) || !inner.claims.insert(id) {
-            return Err(Outcome::Duplicate);
+            return Err(LinkOutcome::Duplicate);
         }
         Ok(DialClaim { table: Arc::clone(self), id })
     }
@@ -134,24 +131,24 @@ impl Table {
         let mut inner = self.lock();
         let id = other.node.id;
         if inner.leaving {
-            return Admission::Rejected(Outcome::Leaving);
+            return Admission::Rejected(LinkOutcome::Leaving);
         }
 
         match inner.links.get(&id) {
             Some(link) if link.tag != other.lost => return Admission::Duplicate(link.tag),
             Some(_) => {}
             None if inner.claims.contains(&id) && me < id => return Admission::Wait,
-            None if inner.links.len() >= MAX_LINKS => return Admission::Rejected(Outcome::Full),
+            None if inner.links.len() >= MAX_LINKS => return Admission::Rejected(LinkOutcome::Full),
             None => {}
         }
 
-        Admission::Link(self.put(&mut inner, other.node, tag, version, Side::Accepted))
+        Admission::Link(self.put(&mut inner, other.node, tag, version))
     }
 
-    fn put(&self, inner: &mut Inner, node: Node, tag: u64, version: u16, side: Side) -> LinkRegistration {
+    fn put(&self, inner: &mut Inner, node: Node, tag: u64, version: u16) -> LinkRegistration {
         let lanes = Arc::new(Lanes::new(self.bounds));
         let (ended, ending) = oneshot::channel();
-        let entry = LinkRecord { node, tag, version, side, lanes: Arc::clone(&lanes), ended: ending };
+        let entry = LinkRecord { node, tag, version, lanes: Arc::clone(&lanes), ended: ending };
         let replaced = inner.links.insert(node.id, entry).map(|replaced| {
             replaced.lanes.kill();
             replaced.ended
@@ -195,7 +192,6 @@ impl Table {
         let info = |link: &LinkRecord| LinkInfo {
             node: link.node,
             version: link.version,
-            side: link.side,
             waiting: link.lanes.waiting(),
             lag: link.lanes.lag(),
         };
@@ -219,18 +215,18 @@ pub(super) struct DialClaim {
 
 impl DialClaim {
     /// Registers the dialled connection as the link, replacing any existing one (rule 4 in the module documentation).
-    pub(super) fn succeed(self, node: Node, version: u16, tag: u64) -> Result<LinkRegistration, Outcome> {
+    pub(super) fn succeed(self, node: Node, version: u16, tag: u64) -> Result<LinkRegistration, LinkOutcome> {
         let mut inner = self.table.lock();
         if inner.leaving {
-            return Err(Outcome::Leaving);
+            return Err(LinkOutcome::Leaving);
         }
         if !inner.links.contains_key(&node.id) && inner.links.len() >= MAX_LINKS {
-            return Err(Outcome::Full);
+            return Err(LinkOutcome::Full);
         }
 
         // Release the claim under the same lock, so that an acceptor always sees either the claim or the link.
         inner.claims.remove(&self.id);
-        Ok(self.table.put(&mut inner, node, tag, version, Side::Dialled))
+        Ok(self.table.put(&mut inner, node, tag, version))
     }
 }
 
