@@ -1,11 +1,10 @@
 //! Runs the nginx file that the controller generates for visitor nodes in a real nginx behind the proxy.
 
-use std::{fs, net::SocketAddr, process::Command};
-
-use tokio::net::TcpStream;
+use std::net::SocketAddr;
 
 use crate::support::{
-    Port, Process, RawShard, SWITCHING_PROTOCOLS, TestProxy, require,
+    Port, Process, RawShard, SWITCHING_PROTOCOLS, TestProxy,
+    nginx::nginx_with_sites,
     wire::{fields, post, upgrade},
 };
 
@@ -30,30 +29,17 @@ async fn prosody(name: &'static str) -> RawShard {
 async fn web(listen: SocketAddr, [main, first, second]: [SocketAddr; 3]) -> Process {
     // nginx looks for an upstream with the name before it queries DNS.
     let visitors = TEMPLATE.replace("@NODES@", "0|1").replace("@ADDRESS@", "node-${roompin_node}");
-    let temporary =
-        ["client_body", "proxy", "fastcgi", "uwsgi", "scgi"].map(|kind| format!("{kind}_temp_path {kind};"));
-    let temporary = temporary.join(" ");
-    let configuration = format!(
-        "daemon off; master_process off; pid nginx.pid; events {{}}
-        http {{
-            access_log off; {temporary}
-            map $http_upgrade $connection_upgrade {{ default upgrade; '' close; }}
-            upstream node-0 {{ server {first}; }}
-            upstream node-1 {{ server {second}; }}
-            server {{
-                listen {listen};
-                {visitors}
-                location ~ . {{ proxy_set_header Host m.org; proxy_pass http://{main}; }}
-            }}
+    let sites = format!(
+        "map $http_upgrade $connection_upgrade {{ default upgrade; '' close; }}
+        upstream node-0 {{ server {first}; }}
+        upstream node-1 {{ server {second}; }}
+        server {{
+            listen {listen};
+            {visitors}
+            location ~ . {{ proxy_set_header Host m.org; proxy_pass http://{main}; }}
         }}"
     );
-    let directory = tempfile::tempdir().unwrap();
-    fs::write(directory.path().join("nginx.conf"), configuration).unwrap();
-    let mut command = Command::new(require("nginx", "nginx"));
-    command.arg("-p").arg(directory.path()).args(["-e", "stderr", "-c", "nginx.conf"]);
-    let mut process = Process::start("nginx", directory, command);
-    process.ready(async || TcpStream::connect(listen).await.is_ok()).await;
-    process
+    nginx_with_sites(tempfile::tempdir().unwrap(), listen, &sites).await
 }
 
 #[tokio::test]

@@ -17,6 +17,25 @@ pub(crate) async fn nginx(directory: TempDir, listen: SocketAddr, upstream: Sock
 
 /// Like [`nginx`]. `more` completes the `listen` directive, and can add others.
 pub(crate) async fn nginx_with(directory: TempDir, listen: SocketAddr, upstream: SocketAddr, more: &str) -> Process {
+    let sites = format!(
+        "limit_req_zone $server_port zone=strict:32k rate=1r/m;
+        map $http_upgrade $connection_upgrade {{ default upgrade; '' ''; }}
+        server {{
+            listen {listen}{more}
+            location / {{
+                proxy_pass http://{upstream};
+                proxy_http_version 1.1;
+                proxy_set_header Upgrade $http_upgrade;
+                proxy_set_header Connection $connection_upgrade;
+                proxy_set_header Host $http_host;
+            }}
+        }}"
+    );
+    nginx_with_sites(directory, listen, &sites).await
+}
+
+/// Starts nginx with `sites` in its `http` block, and waits until it accepts connections at `listen`.
+pub(crate) async fn nginx_with_sites(directory: TempDir, listen: SocketAddr, sites: &str) -> Process {
     let temporary =
         ["client_body", "proxy", "fastcgi", "uwsgi", "scgi"].map(|kind| format!("{kind}_temp_path {kind};"));
     let temporary = temporary.join(" ");
@@ -24,18 +43,7 @@ pub(crate) async fn nginx_with(directory: TempDir, listen: SocketAddr, upstream:
         "daemon off; master_process off; pid nginx.pid; events {{}}
         http {{
             access_log off; {temporary}
-            limit_req_zone $server_port zone=strict:32k rate=1r/m;
-            map $http_upgrade $connection_upgrade {{ default upgrade; '' ''; }}
-            server {{
-                listen {listen}{more}
-                location / {{
-                    proxy_pass http://{upstream};
-                    proxy_http_version 1.1;
-                    proxy_set_header Upgrade $http_upgrade;
-                    proxy_set_header Connection $connection_upgrade;
-                    proxy_set_header Host $http_host;
-                }}
-            }}
+            {sites}
         }}"
     );
     fs::write(directory.path().join("nginx.conf"), configuration).expect("write nginx.conf");

@@ -1,11 +1,11 @@
 //! Shards that accept only TLS, like those installed from Debian packages. The tests use a real nginx, with a
 //! certificate like the one that Jitsi's installer creates.
 
-use std::{fs, net::SocketAddr, path::Path, process::Command};
+use std::{fs, path::Path, process::Command};
 
 use testkit::stub::StubShard;
 
-use crate::support::{Port, Process, TestProxy, require, stub, wire::chunked};
+use crate::support::{Port, Process, TestProxy, nginx, require, stub, wire::chunked};
 
 /// A stub shard behind an nginx that terminates TLS.
 struct TlsShard {
@@ -26,32 +26,13 @@ impl TlsShard {
             .output()
             .unwrap();
         assert!(output.status.success(), "{output:?}");
-        fs::write(directory.path().join("nginx.conf"), configuration(port.address(), stub.addr)).unwrap();
-        let mut command = Command::new(require("nginx", "nginx"));
-        command.arg("-p").arg(directory.path()).args(["-e", "stderr", "-c", "nginx.conf"]);
-        let mut nginx = Process::start("nginx", directory, command);
-        let address = port.address();
-        nginx.ready(async || tokio::net::TcpStream::connect(address).await.is_ok()).await;
+        let nginx = nginx(directory, port.address(), stub.addr, true).await;
         Self { nginx, port, _stub: stub }
     }
 
     fn certificate(&self) -> String {
         self.nginx.directory().join("tls.crt").display().to_string()
     }
-}
-
-fn configuration(listen: SocketAddr, stub: SocketAddr) -> String {
-    let temporary: String = ["client_body", "proxy", "fastcgi", "uwsgi", "scgi"]
-        .map(|kind| format!("  {kind}_temp_path {kind};\n"))
-        .concat();
-    format!(
-        "daemon off;\nmaster_process off;\npid nginx.pid;\nevents {{}}\nhttp {{\n  access_log off;\n{temporary}\
-         \x20 map $http_upgrade $connection_upgrade {{ default upgrade; '' ''; }}\n\
-         \x20 server {{\n    listen {listen} ssl;\n    ssl_certificate tls.crt;\n    ssl_certificate_key tls.key;\n\
-         \x20   location / {{\n      proxy_pass http://{stub};\n      proxy_http_version 1.1;\n\
-         \x20     proxy_set_header Upgrade $http_upgrade;\n      proxy_set_header Connection $connection_upgrade;\n\
-         \x20     proxy_set_header Host $http_host;\n    }}\n  }}\n}}\n"
-    )
 }
 
 fn shards(all: &[&TlsShard], tls: &str) -> String {
