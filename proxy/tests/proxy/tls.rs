@@ -11,6 +11,7 @@ mod reload;
 mod reuse;
 mod scripted_shard;
 pub(super) mod secure;
+pub(super) mod server;
 mod shard_certificates;
 mod shards;
 mod truncation;

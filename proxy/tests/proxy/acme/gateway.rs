@@ -4,17 +4,14 @@ use std::{net::SocketAddr, sync::Arc};
 
 use base64::{Engine as _, engine::general_purpose::URL_SAFE_NO_PAD};
 use parking_lot::Mutex;
-use rustls::{
-    ServerConfig,
-    pki_types::{CertificateDer, PrivateKeyDer, pem::PemObject},
-};
+use rustls::DEFAULT_VERSIONS;
 use serde_json::{Value, json};
 use tokio::{io::AsyncWriteExt, net::TcpListener, task::JoinSet};
 use tokio_rustls::TlsAcceptor;
 
 use crate::{
     support::{pebble::Pebble, wire::Wire},
-    tls::client::Tls,
+    tls::{client::Tls, server::server_config},
 };
 
 #[derive(Default)]
@@ -34,13 +31,8 @@ pub(super) struct Gateway {
 
 impl Gateway {
     pub(super) async fn start(pebble: &Pebble) -> Self {
-        let chain = vec![CertificateDer::from_pem_file(pebble.ca()).unwrap()];
-        let config = ServerConfig::builder_with_provider(Arc::new(testkit::tls::provider()))
-            .with_safe_default_protocol_versions()
-            .unwrap()
-            .with_no_client_auth()
-            .with_single_cert(chain, PrivateKeyDer::from_pem_file(pebble.ca().with_extension("key")).unwrap());
-        let acceptor = TlsAcceptor::from(Arc::new(config.unwrap()));
+        let config = server_config(&pebble.ca(), &pebble.ca().with_extension("key"), DEFAULT_VERSIONS);
+        let acceptor = TlsAcceptor::from(Arc::new(config));
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let origin = format!("https://{}", listener.local_addr().unwrap());
         let (directory, state, mut task) = (format!("{origin}/dir"), Arc::<Mutex<State>>::default(), JoinSet::new());

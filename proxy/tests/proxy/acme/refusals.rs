@@ -10,13 +10,18 @@ use std::{
     time::Duration,
 };
 
-use rustls::{ServerConfig, pki_types::PrivateKeyDer};
+use rustls::DEFAULT_VERSIONS;
 use tempfile::TempDir;
-use tokio::{io::AsyncWriteExt, net::TcpListener, task::JoinSet};
-use tokio_rustls::TlsAcceptor;
+use tokio::io::AsyncWriteExt;
 
 use super::fixture::*;
-use crate::support::{Port, TestProxy, proxy::config_for_shards, wire::Wire};
+use crate::{
+    support::{Port, TestProxy, proxy::config_for_shards},
+    tls::{
+        certificates::directory_with_certificate,
+        server::{TlsServer, server_config},
+    },
+};
 
 /// An HTTPS server that sends the same response to every request.
 struct MockAuthority {
@@ -25,45 +30,35 @@ struct MockAuthority {
     files: TempDir,
     /// The proxy's plain listener, and a shard that no request reaches.
     ports: [Port; 2],
-    _task: JoinSet<()>,
+    _server: TlsServer,
 }
 
 impl MockAuthority {
     async fn start(head: &str, body: &str) -> Self {
-        let own = rcgen::generate_simple_self_signed(["127.0.0.1".to_owned()]).unwrap();
-        let files = tempfile::tempdir().unwrap();
-        fs::write(files.path().join("ca.pem"), own.cert.pem()).unwrap();
-        let config = ServerConfig::builder_with_provider(Arc::new(testkit::tls::provider()))
-            .with_safe_default_protocol_versions()
-            .unwrap()
-            .with_no_client_auth()
-            .with_single_cert(
-                vec![own.cert.der().clone()],
-                PrivateKeyDer::Pkcs8(own.signing_key.serialize_der().into()),
-            );
-        let acceptor = TlsAcceptor::from(Arc::new(config.unwrap()));
-        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
-        let directory = format!("https://{}/dir", listener.local_addr().unwrap());
+        let files = directory_with_certificate("127.0.0.1");
+        let config = server_config(&files.path().join("tls.crt"), &files.path().join("tls.key"), DEFAULT_VERSIONS);
+
         let response = format!("HTTP/1.1 {head}\r\ncontent-length: {}\r\nconnection: close\r\n\r\n{body}", body.len());
-        let (requests, mut task) = (Arc::new(AtomicUsize::new(0)), JoinSet::new());
+        let requests = Arc::new(AtomicUsize::new(0));
         let counter = Arc::clone(&requests);
-        task.spawn(async move {
-            loop {
-                let Ok(stream) = acceptor.accept(listener.accept().await.unwrap().0).await else { continue };
-                let mut wire = Wire::new(stream);
+        let server = TlsServer::start(config, move |mut wire| {
+            let (counter, response) = (Arc::clone(&counter), response.clone());
+            async move {
                 wire.head().await;
                 counter.fetch_add(1, SeqCst);
-                let mut stream = wire.into_parts().0;
                 // The proxy closes the connection if the response is too large.
-                let _ = stream.write_all(response.as_bytes()).await;
-                let _ = stream.shutdown().await;
+                let _ = wire.tcp.write_all(response.as_bytes()).await;
+                let _ = wire.tcp.shutdown().await;
             }
-        });
-        Self { directory, requests, files, ports: [Port::reserve(), Port::reserve()], _task: task }
+        })
+        .await;
+
+        let directory = format!("https://{}/dir", server.address);
+        Self { directory, requests, files, ports: [Port::reserve(), Port::reserve()], _server: server }
     }
 
     fn ca(&self) -> PathBuf {
-        self.files.path().join("ca.pem")
+        self.files.path().join("tls.crt")
     }
 
     fn config(&self, fields: &str) -> String {

@@ -85,7 +85,7 @@ async fn replica_answers_only_the_challenges_that_it_could_order_itself() {
     let (closed, mut cluster) = (Port::reserve(), TestCluster::new(1).await);
     let (pebble, public) = authority(&closed).await;
     let certificates = Certificates::new();
-    certificates.issue("own", &["meet.example"]);
+    certificates.issue("own", "meet.example");
 
     // Only the first replica reaches the authority.
     let fields = replica_fields(&cluster);

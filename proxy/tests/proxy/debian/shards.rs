@@ -14,6 +14,7 @@ use crate::{
         Port, Process, TestProxy, poll_until, require, stub, until,
         wire::{Wire, chunked, upgrade},
     },
+    tls::certificates::directory_with_certificate,
 };
 
 const FINE: &str = "no problem found";
@@ -31,11 +32,8 @@ struct Shard {
 
 impl Shard {
     async fn start() -> Self {
-        let (stub, directory) = (stub("s1").await, tempfile::tempdir().unwrap());
-        let own = rcgen::generate_simple_self_signed(["meet.test".to_owned()]).unwrap();
+        let (stub, directory) = (stub("s1").await, directory_with_certificate("meet.test"));
         let (certificate, key) = (directory.path().join("tls.crt"), directory.path().join("tls.key"));
-        fs::write(&certificate, own.cert.pem()).unwrap();
-        fs::write(&key, own.signing_key.serialize_pem()).unwrap();
         let template = include_str!("nginx.conf");
         let mut ports = BTreeMap::new();
         let mut configuration = template.replace("@stub@", &stub.addr.to_string());

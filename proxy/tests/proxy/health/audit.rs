@@ -6,9 +6,7 @@ use std::{
     time::{Duration, UNIX_EPOCH},
 };
 
-use rcgen::{
-    BasicConstraints, CertificateParams, CertifiedIssuer, DnType, IsCa, KeyPair, PKCS_ECDSA_P256_SHA256, date_time_ymd,
-};
+use rcgen::{CertificateParams, KeyPair, PKCS_ECDSA_P256_SHA256, date_time_ymd};
 
 use super::{
     run,
@@ -18,17 +16,14 @@ use super::{
 use crate::{
     media::namespace::isolated,
     support::{Port, Process, TestProxy, nginx, until},
+    tls::certificates::authority,
 };
 
 const HOUR: Duration = Duration::from_secs(3600);
 
 /// A TLS server in front of `upstream`. Its directory has the certificate as `tls.crt`, and its issuer as `ca.crt`.
 async fn tls_server(name: &str, hours_left: u32, upstream: SocketAddr) -> (Port, Process) {
-    let mut authority = CertificateParams::default();
-    authority.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
-    authority.distinguished_name.push(DnType::CommonName, "authority");
-    let authority =
-        CertifiedIssuer::self_signed(authority, KeyPair::generate_for(&PKCS_ECDSA_P256_SHA256).unwrap()).unwrap();
+    let authority = authority();
 
     let mut params = CertificateParams::new([name.to_owned()]).unwrap();
     params.not_after = date_time_ymd(1970, 1, 1) + UNIX_EPOCH.elapsed().unwrap() + HOUR * hours_left;

@@ -2,10 +2,7 @@
 
 use std::{collections::BTreeSet, net::SocketAddr, path::Path, sync::Arc};
 
-use rustls::{
-    ServerConfig,
-    pki_types::{CertificateDer, PrivateKeyDer, pem::PemObject},
-};
+use rustls::DEFAULT_VERSIONS;
 use tokio::{
     io::{self, AsyncBufReadExt, AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt, BufReader},
     net::{TcpListener, TcpStream},
@@ -13,7 +10,7 @@ use tokio::{
 };
 use tokio_rustls::TlsAcceptor;
 
-use crate::support::wire::fields;
+use crate::{support::wire::fields, tls::server::server_config};
 
 /// The response header with the mock's name.
 pub(super) const NAME_HEADER: &str = "x-backend";
@@ -28,10 +25,7 @@ pub(super) struct Mock {
 impl Mock {
     /// Starts a mock. `pem` holds its certificate and key.
     pub(super) async fn start(name: &str, pem: &Path) -> Self {
-        let config = ServerConfig::builder_with_provider(Arc::new(testkit::tls::provider()));
-        let (chain, key) = (CertificateDer::from_pem_file(pem).unwrap(), PrivateKeyDer::from_pem_file(pem).unwrap());
-        let config = config.with_safe_default_protocol_versions().unwrap().with_no_client_auth();
-        let mut config = config.with_single_cert(vec![chain], key).unwrap();
+        let mut config = server_config(pem, pem, DEFAULT_VERSIONS);
         config.alpn_protocols = vec![b"http/1.1".to_vec()];
         let (acceptor, name) = (TlsAcceptor::from(Arc::new(config)), name.to_owned());
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();

@@ -12,10 +12,7 @@ use std::{
 use tempfile::TempDir;
 
 use super::mock::Mock;
-use crate::{
-    support::{Port, require},
-    tls::certificates::Certificates,
-};
+use crate::support::{Port, require};
 
 pub(super) const EXAMPLES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../import/src/tests");
 
@@ -50,12 +47,9 @@ impl Site {
     pub(super) fn new() -> Self {
         let site = Self { directory: tempfile::tempdir().unwrap(), mocks: HashMap::new(), ports: Vec::new() };
         fs::create_dir(site.certificates()).unwrap();
-        let issued = Certificates::new();
         for (name, host) in [("one", "meet.example.org"), ("two", "pad.example.org")] {
-            issued.issue(name, &[host]);
-            let parts = ["tls.crt", "tls.key"].map(|file| fs::read(issued.path().join(name).join(file)).unwrap());
             let file = site.certificates().join(format!("{name}.pem"));
-            fs::write(&file, parts.concat()).unwrap();
+            fs::write(&file, testkit::tls::pem_for_host(host, 2100).concat()).unwrap();
             fs::set_permissions(&file, fs::Permissions::from_mode(0o600)).unwrap();
         }
         site

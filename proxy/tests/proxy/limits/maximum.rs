@@ -55,7 +55,7 @@ async fn proxy_serves_and_upgrades_with_settings_at_their_maximum() {
     let listener = TcpListener::bind(last_peer.address()).await.unwrap();
     let dialled = tokio::spawn(async move { drop(listener.accept().await) });
     let certificates = Certificates::new();
-    let issued: Vec<_> = (0..256).map(|n| certificates.issue(&n.to_string(), &[&format!("h{n}.example")])).collect();
+    let issued: Vec<_> = (0..256).map(|n| certificates.issue(&n.to_string(), &format!("h{n}.example"))).collect();
     let files = certificates.path().display();
     write_key(&certificates.path().join("mesh.key"));
     let (token, release) = ("t".repeat(4096), "r".repeat(63));

@@ -9,7 +9,7 @@ use crate::support::{
     proxy::{FAST_HEALTH_CHECKS, rooms},
     stub,
 };
-use crate::tls::{certificates::pem, client::Tls};
+use crate::tls::client::Tls;
 
 /// Writes a certificate and its key to one file. The certificate has four full days left.
 fn write_expiring_certificate(path: &Path) {
@@ -17,8 +17,7 @@ fn write_expiring_certificate(path: &Path) {
     let mut params = rcgen::CertificateParams::new(["meet.example".into(), "*.meet.example".into()]).unwrap();
     let now = Duration::from_secs(jiff::Timestamp::now().as_second().unsigned_abs());
     params.not_after = rcgen::date_time_ymd(1970, 1, 1) + now + Duration::from_secs((4 * 24 + 12) * 3600);
-    let chain = pem("CERTIFICATE", params.self_signed(&key).unwrap().der());
-    fs::write(path, chain + &pem("PRIVATE KEY", &key.serialize_der())).unwrap();
+    fs::write(path, params.self_signed(&key).unwrap().pem() + &key.serialize_pem()).unwrap();
     fs::set_permissions(path, fs::Permissions::from_mode(0o600)).unwrap();
 }
 

@@ -6,9 +6,10 @@ use std::{
     path::Path,
 };
 
-use base64::{Engine as _, engine::general_purpose::STANDARD};
-use rustls::pki_types::CertificateDer;
+use rcgen::{BasicConstraints, CertificateParams, CertifiedIssuer, DnType, IsCa, KeyPair};
+use rustls::pki_types::{CertificateDer, pem::PemObject};
 use tempfile::TempDir;
+use testkit::tls::pem_for_host;
 
 /// A directory with one subdirectory per certificate, in which `tls.crt` and `tls.key` are symlinks through `..data`.
 pub(crate) struct Certificates {
@@ -24,19 +25,15 @@ impl Certificates {
         self.directory.path()
     }
 
-    /// Creates or atomically replaces a certificate for these host names, valid until 2100.
-    pub(crate) fn issue(&self, name: &str, hosts: &[&str]) -> CertificateDer<'static> {
-        self.issue_until(name, hosts, 2100)
+    /// Creates or atomically replaces a certificate for a host name, valid until 2100.
+    pub(crate) fn issue(&self, name: &str, host: &str) -> CertificateDer<'static> {
+        self.issue_until(name, host, 2100)
     }
 
-    pub(crate) fn issue_until(&self, name: &str, hosts: &[&str], year: i32) -> CertificateDer<'static> {
-        let key = rcgen::KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).unwrap();
-        let mut params =
-            rcgen::CertificateParams::new(hosts.iter().map(ToString::to_string).collect::<Vec<_>>()).unwrap();
-        params.not_after = rcgen::date_time_ymd(year, 1, 1);
-        let certificate = params.self_signed(&key).unwrap().der().clone();
-        self.swap(name, &pem("CERTIFICATE", &certificate), &pem("PRIVATE KEY", &key.serialize_der()));
-        certificate
+    pub(crate) fn issue_until(&self, name: &str, host: &str, year: i32) -> CertificateDer<'static> {
+        let [chain, key] = pem_for_host(host, year);
+        self.swap(name, &chain, &key);
+        CertificateDer::from_pem_slice(chain.as_bytes()).unwrap()
     }
 
     /// Replaces the files as the kubelet updates a Secret: writes a new directory, then atomically swaps a symlink to
@@ -59,6 +56,19 @@ impl Certificates {
     }
 }
 
-pub(crate) fn pem(label: &str, der: &[u8]) -> String {
-    format!("-----BEGIN {label}-----\n{}\n-----END {label}-----\n", STANDARD.encode(der))
+/// Returns a directory with a self-signed certificate in `tls.crt`, and its key in `tls.key`.
+pub(crate) fn directory_with_certificate(host: &str) -> TempDir {
+    let directory = tempfile::tempdir().unwrap();
+    for (file, text) in ["tls.crt", "tls.key"].into_iter().zip(pem_for_host(host, 2100)) {
+        fs::write(directory.path().join(file), text).unwrap();
+    }
+    directory
+}
+
+/// Creates a certificate authority.
+pub(crate) fn authority() -> CertifiedIssuer<'static, KeyPair> {
+    let mut params = CertificateParams::default();
+    params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
+    params.distinguished_name.push(DnType::CommonName, "Test authority");
+    CertifiedIssuer::self_signed(params, KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).unwrap()).unwrap()
 }

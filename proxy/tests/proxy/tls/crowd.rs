@@ -1,11 +1,12 @@
 //! Many clients at once, for an nginx that has the TLS settings of Jitsi's site.
 
-use std::{fs, time::Duration};
+use std::time::Duration;
 
 use futures_util::future::join_all;
 use testkit::stub::StubShard;
 use tokio::time::sleep;
 
+use super::certificates::directory_with_certificate;
 use crate::support::{
     Port, Process, TestProxy,
     nginx::nginx_with,
@@ -17,10 +18,7 @@ const SITE: &str = " ssl; ssl_certificate tls.crt; ssl_certificate_key tls.key; 
     ssl_session_cache shared:SSL:1m; ssl_session_tickets off; add_header X-Tls $ssl_curve:$ssl_session_reused always;";
 
 async fn shard(name: &str) -> (Process, Port, StubShard) {
-    let (stub, port, directory) = (stub(name).await, Port::reserve(), tempfile::tempdir().unwrap());
-    let certificate = rcgen::generate_simple_self_signed(["meet.example".to_owned()]).unwrap();
-    fs::write(directory.path().join("tls.crt"), certificate.cert.pem()).unwrap();
-    fs::write(directory.path().join("tls.key"), certificate.signing_key.serialize_pem()).unwrap();
+    let (stub, port, directory) = (stub(name).await, Port::reserve(), directory_with_certificate("meet.example"));
 
     (nginx_with(directory, port.address(), stub.addr, SITE).await, port, stub)
 }

@@ -9,8 +9,8 @@ const ERROR: &str = r#"roompin_tls_reloads_total{result="error"}"#;
 #[tokio::test]
 async fn new_certificate_is_served_without_interrupting_tunnels() {
     let certificates = Certificates::new();
-    let old = certificates.issue("meet", &["meet.example"]);
-    let other = certificates.issue("other", &["other.example"]);
+    let old = certificates.issue("meet", "meet.example");
+    let other = certificates.issue("other", "other.example");
     let stub = stub("s1").await;
     let secure = TlsProxy::with(certificates, &["meet", "other"], &[("s1", stub.addr)], "", "").await;
     let (addr, tls) = (secure.proxy.front(), Tls::new());
@@ -19,7 +19,7 @@ async fn new_certificate_is_served_without_interrupting_tunnels() {
     assert_eq!(kept_alive.request(get("/")).await.status, 200);
     assert_eq!(tls.server_certificate(addr).await, old);
 
-    let new = secure.certificates.issue_until("meet", &["meet.example"], 2090);
+    let new = secure.certificates.issue_until("meet", "meet.example", 2090);
     until("the new certificate is served", async || tls.server_certificate(addr).await == new).await;
     assert_eq!(tls.clone().host("other.example").server_certificate(addr).await, other);
     assert_eq!(secure.proxy.metric(OK).await, 1.0);
@@ -34,7 +34,7 @@ async fn new_certificate_is_served_without_interrupting_tunnels() {
     secure.proxy.metric_reaches(ERROR, 1.0).await;
     let refused = ["the old certificate stays in force", "has no certificate"];
     secure.proxy.until_logged(&refused).await;
-    let other = secure.certificates.issue("other", &["other.example"]);
+    let other = secure.certificates.issue("other", "other.example");
     let at_other = tls.clone().host("other.example");
     until("the other certificate is served", async || at_other.server_certificate(addr).await == other).await;
     assert_eq!(tls.server_certificate(addr).await, new);

@@ -7,24 +7,17 @@ use std::{
 };
 
 use bytes::Bytes;
-use rustls::{
-    HandshakeKind, ServerConfig,
-    pki_types::{CertificateDer, PrivateKeyDer, pem::PemObject},
-};
-use tokio::{
-    net::{TcpListener, TcpStream},
-    sync::Notify,
-    task::JoinSet,
-};
-use tokio_rustls::{TlsAcceptor, server::TlsStream};
+use rustls::{DEFAULT_VERSIONS, HandshakeKind};
+use tokio::sync::Notify;
 
 use super::{
     certificates::Certificates,
     http2::{Http2, request},
+    server::{Accepted, TlsServer, server_config},
 };
 use crate::support::{
     Port, SWITCHING_PROTOCOLS, TestProxy, until,
-    wire::{Wire, chunked, get, post, upgrade},
+    wire::{chunked, get, post, upgrade},
 };
 
 /// A TLS shard that accepts upgrades, and responds to other requests with the server name of the connection. A request
@@ -32,7 +25,7 @@ use crate::support::{
 struct CountingShard {
     address: SocketAddr,
     state: Arc<State>,
-    _task: JoinSet<()>,
+    _server: TlsServer,
 }
 
 #[derive(Default)]
@@ -45,26 +38,13 @@ struct State {
 impl CountingShard {
     /// Starts a shard that presents the certificate `meet`.
     async fn start(certificates: &Certificates) -> Self {
-        let certificate = CertificateDer::from_pem_file(certificates.path().join("meet/tls.crt")).unwrap();
-        let key = PrivateKeyDer::from_pem_file(certificates.path().join("meet/tls.key")).unwrap();
-        let config = ServerConfig::builder_with_provider(Arc::new(testkit::tls::provider()));
-        let config = config.with_safe_default_protocol_versions().unwrap().with_no_client_auth();
-        let acceptor = TlsAcceptor::from(Arc::new(config.with_single_cert(vec![certificate], key).unwrap()));
-        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
-        let (address, state, mut task) = (listener.local_addr().unwrap(), Arc::<State>::default(), JoinSet::new());
+        let files = certificates.path().join("meet");
+        let config = server_config(&files.join("tls.crt"), &files.join("tls.key"), DEFAULT_VERSIONS);
+
+        let state = Arc::<State>::default();
         let shared = Arc::clone(&state);
-        task.spawn(async move {
-            while let Ok((tcp, _)) = listener.accept().await {
-                tcp.set_nodelay(true).unwrap();
-                let (handshake, state) = (acceptor.accept(tcp), Arc::clone(&shared));
-                tokio::spawn(async move {
-                    if let Ok(tls) = handshake.await {
-                        serve(tls, &state).await;
-                    }
-                });
-            }
-        });
-        Self { address, state, _task: task }
+        let server = TlsServer::start(config, move |wire| serve(wire, Arc::clone(&shared))).await;
+        Self { address: server.address, state, _server: server }
     }
 
     fn handshakes(&self) -> Vec<HandshakeKind> {
@@ -77,10 +57,9 @@ impl CountingShard {
     }
 }
 
-async fn serve(tls: TlsStream<TcpStream>, state: &State) {
-    let name = tls.get_ref().1.server_name().unwrap_or("none").to_owned();
-    let mut handshake = tls.get_ref().1.handshake_kind();
-    let mut wire = Wire::new(tls);
+async fn serve(mut wire: Accepted, state: Arc<State>) {
+    let name = wire.tcp.get_ref().1.server_name().unwrap_or("none").to_owned();
+    let mut handshake = wire.tcp.get_ref().1.handshake_kind();
     while let Some(head) = wire.head().await {
         // Health checks have no request ID.
         if head.contains("x-request-id") {
@@ -102,7 +81,7 @@ async fn serve(tls: TlsStream<TcpStream>, state: &State) {
 
 fn certificates() -> Certificates {
     let certificates = Certificates::new();
-    certificates.issue("meet", &["meet.example"]);
+    certificates.issue("meet", "meet.example");
     certificates
 }
 
@@ -175,7 +154,7 @@ async fn connection_in_use_during_a_reload_is_not_reused() {
 #[tokio::test]
 async fn reload_applies_a_changed_ca_file_to_the_next_request() {
     let certificates = certificates();
-    certificates.issue("other", &["other.example"]);
+    certificates.issue("other", "other.example");
     let (shard, ca) = (CountingShard::start(&certificates).await, certificates.path().join("ca.pem"));
     let config = shard.config(&format!("{{ca: {}}}", ca.display()), "upstream: {connect_attempts: 1}\n");
     for request in both_paths("/http-bind?room=a") {

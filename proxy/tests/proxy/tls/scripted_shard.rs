@@ -1,20 +1,12 @@
 //! A TLS shard for which the test chooses the certificate, the protocol version and how connections are closed.
 
-use std::{fs, net::SocketAddr, path::Path, process::Command, sync::Arc, time::Duration};
+use std::{fs, path::Path, process::Command, time::Duration};
 
-use rustls::{
-    ServerConfig, SupportedProtocolVersion,
-    pki_types::{CertificateDer, PrivateKeyDer, pem::PemObject},
-    sign::{CertifiedKey, SingleCertAndKey},
-};
-use tokio::{
-    io::AsyncWriteExt,
-    net::{TcpListener, TcpStream},
-    task::JoinSet,
-};
-use tokio_rustls::{TlsAcceptor, server::TlsStream};
+use rustls::SupportedProtocolVersion;
+use tokio::io::AsyncWriteExt;
 
-use crate::support::{SWITCHING_PROTOCOLS, require, wire::Wire};
+use super::server::{Accepted, TlsServer, server_config};
+use crate::support::{SWITCHING_PROTOCOLS, require};
 
 /// The body of every response.
 pub(super) const BODY: &str = "payload";
@@ -49,10 +41,7 @@ pub(super) fn issue_version_1(directory: &Path, name: &str, key_type: &str) {
 /// - `length` or `chunks` frames the body. Otherwise it ends with the connection.
 /// - `fin` closes without `close_notify`, and `reset` with a TCP reset.
 /// - `xmpp-websocket` accepts the upgrade and sends the body through the tunnel.
-pub(super) struct ScriptedShard {
-    address: SocketAddr,
-    _task: JoinSet<()>,
-}
+pub(super) struct ScriptedShard(TlsServer);
 
 impl ScriptedShard {
     /// Presents `NAME.crt` and signs with `KEY.key`, which need not match.
@@ -62,36 +51,18 @@ impl ScriptedShard {
         key: &str,
         version: &'static SupportedProtocolVersion,
     ) -> Self {
-        let provider = Arc::new(testkit::tls::provider());
-        let certificate = CertificateDer::from_pem_file(directory.join(format!("{name}.crt"))).unwrap();
-        let key = PrivateKeyDer::from_pem_file(directory.join(format!("{key}.key"))).unwrap();
-        let certified = CertifiedKey::new(vec![certificate], provider.key_provider.load_private_key(key).unwrap());
-        let config = ServerConfig::builder_with_provider(provider).with_protocol_versions(&[version]).unwrap();
-        let config = config.with_no_client_auth().with_cert_resolver(Arc::new(SingleCertAndKey::from(certified)));
-        let acceptor = TlsAcceptor::from(Arc::new(config));
-        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
-        let (address, mut task) = (listener.local_addr().unwrap(), JoinSet::new());
-        task.spawn(async move {
-            while let Ok((tcp, _)) = listener.accept().await {
-                tcp.set_nodelay(true).unwrap();
-                let handshake = acceptor.accept(tcp);
-                tokio::spawn(async move {
-                    if let Ok(tls) = handshake.await {
-                        serve(Wire::new(tls)).await;
-                    }
-                });
-            }
-        });
-        Self { address, _task: task }
+        let (chain, key) = (directory.join(format!("{name}.crt")), directory.join(format!("{key}.key")));
+        let config = server_config(&chain, &key, &[version]);
+        Self(TlsServer::start(config, serve).await)
     }
 
     /// The proxy's `shards` section, with this value of `shards.tls`.
     pub(super) fn section(&self, tls: &str) -> String {
-        format!("shards: {{static: [{{name: s1, address: \"{}\"}}], tls: {tls}}}\n", self.address)
+        format!("shards: {{static: [{{name: s1, address: \"{}\"}}], tls: {tls}}}\n", self.0.address)
     }
 }
 
-async fn serve(mut wire: Wire<TlsStream<TcpStream>>) {
+async fn serve(mut wire: Accepted) {
     let Some(head) = wire.head().await else { return };
     if head.starts_with("POST") {
         wire.body(&head).await;

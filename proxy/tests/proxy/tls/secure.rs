@@ -26,7 +26,7 @@ impl TlsProxy {
     /// `more` adds sections.
     pub(crate) async fn start(shards: &[(&str, SocketAddr)], tls: &str, more: &str) -> Self {
         let certificates = Certificates::new();
-        certificates.issue("meet", &["meet.example"]);
+        certificates.issue("meet", "meet.example");
         Self::with(certificates, &["meet"], shards, tls, more).await
     }
 

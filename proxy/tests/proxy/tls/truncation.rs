@@ -29,7 +29,7 @@ struct Fixture {
 impl Fixture {
     async fn start() -> Self {
         let (certificates, plain) = (Certificates::new(), Port::reserve());
-        certificates.issue("meet", &["meet.example"]);
+        certificates.issue("meet", "meet.example");
         issue_version_1(certificates.path(), "shard", P256);
         let shard = ScriptedShard::start(certificates.path(), "shard", "shard", &TLS13).await;
         let (shards, at) = (shard.section("{verify: false}"), certificates.path().display());

@@ -13,7 +13,7 @@ use std::{
 use aws_lc_rs::hmac;
 use base64::{Engine as _, engine::general_purpose::STANDARD};
 use jiff::Timestamp;
-use rcgen::{BasicConstraints, CertificateParams, CertifiedIssuer, DnType, IsCa, KeyPair};
+use rcgen::{CertificateParams, CertifiedIssuer, KeyPair};
 use serde_json::{Value, json};
 use testkit::netns::{Netns, hub};
 use tokio::net::TcpStream;
@@ -25,7 +25,10 @@ use crate::{
         peers::{Bridge, Browser, StartingBrowser, fixture},
     },
     support::{Process, TestProxy, require, until},
-    tls::{certificates::Certificates, client::Tls},
+    tls::{
+        certificates::{Certificates, authority},
+        client::Tls,
+    },
 };
 
 pub(super) const DOMAIN: &str = "meet.example.org";
@@ -45,12 +48,7 @@ pub(super) struct Site {
 impl Site {
     pub(super) async fn start() -> Self {
         let (network, certificates) = (Netns::move_here().unwrap(), Certificates::new());
-        let mut params = CertificateParams::default();
-        params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
-        params.distinguished_name.push(DnType::CommonName, "Test authority");
-        let authority =
-            CertifiedIssuer::self_signed(params, KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).unwrap())
-                .unwrap();
+        let authority = authority();
         fs::write(certificates.path().join("authority.pem"), authority.pem()).unwrap();
         issue(&authority, &certificates);
         shell(&format!(

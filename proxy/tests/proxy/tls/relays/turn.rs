@@ -109,7 +109,7 @@ async fn turn_survives_a_reload_a_renewal_and_an_upgrade() {
     Call::open(front, &second).await;
     call.exchange(CHANNEL_DATA).await;
 
-    let renewed = secure.certificates.issue("meet", &["meet.example"]);
+    let renewed = secure.certificates.issue("meet", "meet.example");
     until("the new certificate is served", async || Tls::new().server_certificate(front).await == renewed).await;
     call.exchange(CHANNEL_DATA).await;
 
@@ -126,7 +126,7 @@ async fn turn_survives_a_reload_a_renewal_and_an_upgrade() {
 async fn process_without_shards_keeps_turn_while_media_drains() {
     let (turn, certificates, ports) =
         (MockServer::start().await, Certificates::new(), [(); 2].map(|()| Port::reserve()));
-    certificates.issue("meet", &["meet.example"]);
+    certificates.issue("meet", "meet.example");
     let ([media, bridge], at) = (ports.each_ref().map(Port::address), certificates.path().display());
     let config = |drain: &str| {
         format!(
