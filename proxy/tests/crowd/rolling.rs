@@ -149,8 +149,9 @@ async fn rolling_restart_and_kill_move_none_of_1000_conferences() {
     let open_tunnels = cluster.proxy(0).metric("roompin_tunnels_open").await;
     let killed = Instant::now();
     cluster.replicas[0].proxy.process.kill();
+    let tunnels_of = async |replica: usize| cluster.proxy(replica).metric("roompin_tunnels_open").await;
     let all_reconnected =
-        async || cluster.sum_of(&[1, 2], "roompin_tunnels_open").await >= (CONFERENCES * PARTICIPANTS_PER_ROOM) as f64;
+        async || tunnels_of(1).await + tunnels_of(2).await >= (CONFERENCES * PARTICIPANTS_PER_ROOM) as f64;
     until("all participants to reconnect", all_reconnected).await;
     println!("{open_tunnels} participants reconnected {:?} after kill -9", killed.elapsed());
     cluster.replicas[0].proxy.process.restart();

@@ -11,7 +11,7 @@ use serde_json::Value;
 use tempfile::TempDir;
 use testkit::stub::StubShard;
 
-use super::{Port, TestProxy, fixed, poll_until, stub, until};
+use super::{Port, TestProxy, fixed, poll_until, relay::Relay, stub, until};
 
 /// Health check settings that tolerate a stub whose thread is starved of CPU. Stricter checks would mark it down and
 /// move its rooms. A stub that has stopped is still detected after a few seconds.
@@ -92,6 +92,20 @@ impl TestCluster {
         self.ready().await;
     }
 
+    /// Like [`TestCluster::start_replicas`], for two replicas that reach each other only through the returned relays.
+    pub(crate) async fn start_pair_with_relays(&mut self, change: impl Fn(usize, &mut ReplicaConfig)) -> [Relay; 2] {
+        let ports = [Port::reserve(), Port::reserve()];
+        let relays = [Relay::start(ports[0].address()).await, Relay::start(ports[1].address()).await];
+        for (n, port) in ports.into_iter().enumerate() {
+            let mut config = self.replica_config(vec![relays[1 - n].address]);
+            config.advertise = Some(relays[n].address);
+            change(n, &mut config);
+            self.launch(port, &config);
+        }
+        self.ready().await;
+        relays
+    }
+
     /// Returns the default replica settings.
     pub(crate) fn replica_config(&self, peers: Vec<SocketAddr>) -> ReplicaConfig {
         let shards = fixed(&self.shards);
@@ -163,15 +177,6 @@ impl TestCluster {
 
     pub(crate) fn mesh_addresses(&self) -> Vec<SocketAddr> {
         self.replicas.iter().map(|replica| replica.mesh).collect()
-    }
-
-    /// Returns the sum of a metric over the given replicas.
-    pub(crate) async fn sum_of(&self, replicas: &[usize], series: &str) -> f64 {
-        let mut sum = 0.0;
-        for n in replicas {
-            sum += self.proxy(*n).metric(series).await;
-        }
-        sum
     }
 
     /// Returns the sum of a metric over all replicas.

@@ -17,15 +17,8 @@ async fn participant_of_a_cut_off_replica_joins_the_larger_call_unless_an_operat
     let mut cluster = TestCluster::new(2).await;
     let to_s0 = Port::reserve();
     let route = Relay::start_at(to_s0.address(), cluster.shards[0].addr).await;
-    let ports = [Port::reserve(), Port::reserve()];
-    let links = [Relay::start(ports[0].address()).await, Relay::start(ports[1].address()).await];
-    for (n, port) in ports.into_iter().enumerate() {
-        let mut config = cluster.replica_config(vec![links[1 - n].address]);
-        config.advertise = Some(links[n].address);
-        config.shards = named(&[("s0", [cluster.shards[0].addr, route.address][n]), ("s1", cluster.shards[1].addr)]);
-        cluster.launch(port, &config);
-    }
-    cluster.ready().await;
+    let shards = [cluster.shards[0].addr, route.address].map(|s0| named(&[("s0", s0), ("s1", cluster.shards[1].addr)]));
+    let links = cluster.start_pair_with_relays(|n, config| config.shards.clone_from(&shards[n])).await;
 
     let [main, remote] = [0, 1].map(|n| cluster.proxy(n));
     for room in ["board", "ordered", "polling"] {

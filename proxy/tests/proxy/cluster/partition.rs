@@ -6,13 +6,7 @@ use futures_util::future::join_all;
 use jiff::Timestamp;
 use tokio::time::{Instant, sleep_until};
 
-use crate::support::{
-    Port, Tunnel,
-    cluster::TestCluster,
-    poll_until,
-    relay::{Relay, RelayState},
-    until, with_scheduling_delay,
-};
+use crate::support::{Tunnel, cluster::TestCluster, poll_until, relay::RelayState, until, with_scheduling_delay};
 
 /// Number of rooms that participants join on both sides of the partition.
 const ROOMS: usize = 24;
@@ -27,21 +21,6 @@ const REUNION_TIMEOUT: Duration = Duration::from_secs(5);
 fn cut_for(default: Duration) -> Duration {
     let seconds = std::env::var("ROOMPIN_CUT").ok().and_then(|seconds| seconds.parse().ok());
     seconds.map_or(default, Duration::from_secs)
-}
-
-/// Starts two replicas that reach each other only through relays.
-async fn cluster_with_relays() -> (TestCluster, [Relay; 2]) {
-    let mut cluster = TestCluster::new(2).await;
-    let ports = [Port::reserve(), Port::reserve()];
-    let relays = [Relay::start(ports[0].address()).await, Relay::start(ports[1].address()).await];
-    let known = relays.each_ref().map(|relay| relay.address);
-    for (n, port) in ports.into_iter().enumerate() {
-        let mut config = cluster.replica_config(vec![known[1 - n]]);
-        config.advertise = Some(known[n]);
-        cluster.launch(port, &config);
-    }
-    cluster.ready().await;
-    (cluster, relays)
 }
 
 fn after(healed: Timestamp, times: &[Timestamp]) -> Duration {
@@ -71,7 +50,8 @@ async fn join_on_both_sides(cluster: &TestCluster, until: Instant) -> Vec<[Vec<T
 }
 
 async fn assert_partition_heals(cut: RelayState, cut_for: Duration) {
-    let (cluster, relays) = cluster_with_relays().await;
+    let mut cluster = TestCluster::new(2).await;
+    let relays = cluster.start_pair_with_relays(|_, _| {}).await;
     let before = cluster.proxy(0).visit("before").await;
     let mut kept = cluster.proxy(1).tunnel("before").await;
     relays.iter().for_each(|relay| relay.set(cut));

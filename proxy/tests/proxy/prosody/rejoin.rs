@@ -32,15 +32,9 @@ impl Deployment {
     async fn start() -> Self {
         let shards: [Prosody; 2] = tokio::join!(Prosody::with_accounts("a"), Prosody::with_accounts("b")).into();
         let mut cluster = TestCluster::with(Vec::new());
-        let ports = [Port::reserve(), Port::reserve()];
-        let links = [Relay::start(ports[0].address()).await, Relay::start(ports[1].address()).await];
-        for (n, port) in ports.into_iter().enumerate() {
-            let mut config = cluster.replica_config(vec![links[1 - n].address]);
-            config.shards = named(&shards.each_ref().map(|shard| (shard.name(), shard.address()))) + UPGRADE_SOCKET;
-            (config.advertise, config.probes, config.more) = (Some(links[n].address), "", REJOIN);
-            cluster.launch(port, &config);
-        }
-        cluster.ready().await;
+        let sections = named(&shards.each_ref().map(|shard| (shard.name(), shard.address()))) + UPGRADE_SOCKET + REJOIN;
+        let links =
+            cluster.start_pair_with_relays(|_, config| (config.shards, config.probes) = (sections.clone(), "")).await;
         Self { cluster, shards, links }
     }
 
