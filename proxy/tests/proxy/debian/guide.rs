@@ -210,8 +210,7 @@ async fn certbot_behind_a_route_renews_the_certificate_during_conferences() {
 
 /// Requests the TURN server from Prosody, and returns its address with the user name and password.
 async fn advertised_turn_server() -> anyhow::Result<[String; 4]> {
-    let mut session = Session::connect(Transport::Bosh, &format!("{BASE}/http-bind?room=a"), None, async {}).await?;
-    session.bind().await?;
+    let mut session = Session::log_in(Transport::Bosh, &format!("{BASE}/http-bind?room=a"), None).await?;
     let response = session.send_iq("get", DOMAIN, "<services xmlns='urn:xmpp:extdisco:2' type='turns'/>").await?;
     let service = response.child("services").and_then(|services| services.child("service")).unwrap();
     Ok(["host", "port", "username", "password"].map(|name| service.attribute(name).unwrap().to_owned()))

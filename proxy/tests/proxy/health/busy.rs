@@ -31,9 +31,7 @@ async fn proxy(shards: &Shards, fields: &str, uses_module: bool, probes: &str) -
 
 async fn call(proxy: &TestProxy) -> Session {
     let url = format!("{}/xmpp-websocket?room=board", proxy.base());
-    let mut session = Session::connect(Transport::WebSocket, &url, None, async {}).await.unwrap();
-    session.bind().await.unwrap();
-    session
+    Session::log_in(Transport::WebSocket, &url, None).await.unwrap()
 }
 
 async fn ping(call: &mut Session) {

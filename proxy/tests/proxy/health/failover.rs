@@ -26,8 +26,7 @@ async fn session_keeps_its_own_room_unless_the_fault_has_ended_its_call() {
         proxy.put("idle", "a").await;
 
         let url = format!("{}/{}?room=board", proxy.base(), transport.endpoint().trim_start_matches('/'));
-        let mut session = Session::connect(transport, &url, None, async {}).await.unwrap();
-        session.bind().await.unwrap();
+        let mut session = Session::log_in(transport, &url, None).await.unwrap();
 
         shards.0.set_fault(fault);
         // While a call can continue on the faulty shard, further participants cannot join it, which is critical.

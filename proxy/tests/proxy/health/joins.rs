@@ -24,8 +24,7 @@ const FINDING_DELAY: Duration = Duration::from_secs(30);
 /// Enters the room `board` at `address`.
 async fn enter(address: std::net::SocketAddr, nick: &str) -> Session {
     let url = format!("http://{address}/xmpp-websocket?room=board");
-    let mut session = Session::connect(Transport::WebSocket, &url, None, async {}).await.unwrap();
-    session.bind().await.unwrap();
+    let mut session = Session::log_in(Transport::WebSocket, &url, None).await.unwrap();
 
     let muc = "<x xmlns='http://jabber.org/protocol/muc'/>";
     session
@@ -207,9 +206,7 @@ async fn mistakes_in_prosody_are_named_with_their_own_cures() {
     let shards = Shards(a, b);
 
     let url = format!("{}/xmpp-websocket", shards.1.prosody.base());
-    let mut jicofo =
-        Session::connect(Transport::WebSocket, &url, Some("focus@auth.meet.test"), async {}).await.unwrap();
-    jicofo.bind().await.unwrap();
+    let _jicofo = Session::log_in(Transport::WebSocket, &url, Some("focus@auth.meet.test")).await.unwrap();
 
     for shard in [&shards.0, &shards.1] {
         shard.append_to_config_js("config.hosts.anonymousdomain = 'guest.meet.test';");

@@ -15,8 +15,7 @@ const BREWERY: &str = "jvbbrewery@internal.meet.test";
 /// Logs in with a resumable session, as all Jitsi components do, and joins the brewery MUC like a bridge.
 async fn join(base: &str, user: &str, nick: &str) -> Session {
     let url = service_url(base, "/xmpp-websocket", None);
-    let mut session = Session::connect(Transport::WebSocket, &url, Some(user), async {}).await.unwrap();
-    session.bind().await.unwrap();
+    let mut session = Session::log_in(Transport::WebSocket, &url, Some(user)).await.unwrap();
     session.send("<enable xmlns='urn:xmpp:sm:3' resume='true'/>").await.unwrap();
     session.expect("enabled").await.unwrap();
     let muc = "<x xmlns='http://jabber.org/protocol/muc'/><stats xmlns='http://jitsi.org/protocol/colibri'/>";

@@ -148,9 +148,7 @@ impl Conference {
         let mut counts = BTreeMap::new();
         for shard in shards {
             let url = format!("{}/xmpp-websocket", shard.base());
-            let session = Session::connect(Transport::WebSocket, &url, None, async {}).await;
-            let mut session = session.expect("connect directly to the shard");
-            session.bind().await.expect("a resource");
+            let mut session = Session::log_in(Transport::WebSocket, &url, None).await.expect("log in on the shard");
             assert_eq!(session.shard().await.expect("the shard's name"), shard.name());
             let count = session.occupants(&backend_safe(&self.room)).await.expect("count occupants");
             if count > 0 {

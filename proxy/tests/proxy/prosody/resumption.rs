@@ -178,8 +178,7 @@ impl ResumableClient {
 pub(super) async fn write_to_all(shards: &[Prosody; 2], clients: &[ResumableClient], text: &str) -> anyhow::Result<()> {
     for shard in shards {
         let url = format!("{}/xmpp-websocket", shard.base());
-        let mut writer = Session::connect(Transport::WebSocket, &url, Some("writer"), async {}).await?;
-        writer.bind().await?;
+        let mut writer = Session::log_in(Transport::WebSocket, &url, Some("writer")).await?;
         for client in clients.iter().filter(|client| client.shard() == shard.name()) {
             let to = &client.jid;
             let body = format!("<body>{text}</body>");

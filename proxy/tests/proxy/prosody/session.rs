@@ -83,6 +83,13 @@ impl Session {
         Ok(session)
     }
 
+    /// Like [`Self::connect`], without a delay, and binds a resource.
+    pub(crate) async fn log_in(transport: Transport, url: &str, user: Option<&str>) -> anyhow::Result<Self> {
+        let mut session = Self::connect(transport, url, user, async {}).await?;
+        session.bind().await?;
+        Ok(session)
+    }
+
     async fn open_websocket(url: &str, domain: &str, start: impl Future<Output = ()>) -> anyhow::Result<Self> {
         let mut request = url.replacen("http://", "ws://", 1).into_client_request()?;
         request.headers_mut().insert("Origin", "https://meet.test".parse()?);

@@ -13,8 +13,7 @@ const ROOM: &str = "standup@subtitles.meet.test";
 async fn new_room_is_marked_for_transcription_and_keeps_its_other_metadata() {
     let prosody = Prosody::start("shard-1").await;
     let url = service_url(&prosody.base(), "/xmpp-websocket", None);
-    let mut session = Session::connect(Transport::WebSocket, &url, None, async {}).await.unwrap();
-    session.bind().await.unwrap();
+    let mut session = Session::log_in(Transport::WebSocket, &url, None).await.unwrap();
     let muc = "<x xmlns='http://jabber.org/protocol/muc'/>";
     session.send(&format!("<presence xmlns='jabber:client' to='{ROOM}/host'>{muc}</presence>")).await.unwrap();
 

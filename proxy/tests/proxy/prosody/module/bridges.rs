@@ -19,11 +19,6 @@ struct Call<'a> {
     people: [Person; 3],
 }
 
-async fn start_shard() -> Shard {
-    let as_admin = |it: String| it.replace("\"focus@focus.meet.test\"", "'focus@focus.meet.test', 'focus@meet.test'");
-    Shard::with_configuration(|it| as_admin(it).replace("\"roompin_brewery\"", "")).await
-}
-
 impl<'a> Call<'a> {
     async fn start(shard: &'a Shard) -> Self {
         let room = shard.room("board");
@@ -67,7 +62,7 @@ impl<'a> Call<'a> {
 #[tokio::test]
 #[ignore = "needs Prosody: make test-all"]
 async fn call_of_a_moved_room_ends_after_ten_seconds() {
-    let shard = start_shard().await;
+    let shard = Shard::with_breweries().await;
     let mut call = Call::start(&shard).await;
 
     call.close_session(false).await;
@@ -86,7 +81,7 @@ async fn call_of_a_moved_room_ends_after_ten_seconds() {
 #[tokio::test]
 #[ignore = "needs Prosody: make test-all"]
 async fn client_that_closes_its_own_session_does_not_go_on_listening() {
-    let shard = start_shard().await;
+    let shard = Shard::with_breweries().await;
     let mut call = Call::start(&shard).await;
 
     // The lookup cannot complete while the test holds the replica.
@@ -104,7 +99,7 @@ async fn client_that_closes_its_own_session_does_not_go_on_listening() {
 #[ignore = "needs Prosody: make test-all"]
 async fn kick_or_new_conference_ends_the_old_call_at_once() {
     for is_kick in [true, false] {
-        let shard = start_shard().await;
+        let shard = Shard::with_breweries().await;
         let mut call = Call::start(&shard).await;
         call.close_session(false).await;
 
@@ -121,7 +116,7 @@ async fn kick_or_new_conference_ends_the_old_call_at_once() {
 #[ignore = "needs Prosody: make test-all"]
 async fn jicofo_that_stops_does_not_end_a_call() {
     for has_stopped in [true, false] {
-        let shard = start_shard().await;
+        let shard = Shard::with_breweries().await;
         let mut call = Call::start(&shard).await;
 
         call.send("expire='true' name='whole'", "").await;
@@ -141,7 +136,7 @@ async fn jicofo_that_stops_does_not_end_a_call() {
 #[ignore = "needs Prosody: make test-all"]
 async fn only_a_bridge_that_has_had_no_participant_is_warmed_up_and_only_once() {
     for (participants, requests) in [(0, 3), (1, 0)] {
-        let shard = start_shard().await;
+        let shard = Shard::with_breweries().await;
         let mut call = Call::start(&shard).await;
 
         let stats = format!(
@@ -163,7 +158,7 @@ async fn only_a_bridge_that_has_had_no_participant_is_warmed_up_and_only_once() 
 #[ignore = "needs Prosody: make test-all"]
 async fn only_a_call_from_before_the_start_of_prosody_outlasts_its_room() {
     for is_new in [true, false] {
-        let shard = start_shard().await;
+        let shard = Shard::with_breweries().await;
         let mut call = Call::start(&shard).await;
         call.people[0].control("set_meeting_id", "another").await;
 

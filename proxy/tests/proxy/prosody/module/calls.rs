@@ -70,8 +70,7 @@ async fn requests_of_a_call_end_before_a_stopping_replica_cuts_them_off() {
 async fn caller(room: &Room<'_>) -> Person {
     let mut caller = room.person("caller").await;
     let url = format!("{}/http-bind?roompin=gateway", caller.base);
-    caller.client.session = Session::connect(Transport::Bosh, &url, Some("caller"), async {}).await.unwrap();
-    caller.client.session.bind().await.unwrap();
+    caller.client.session = Session::log_in(Transport::Bosh, &url, Some("caller")).await.unwrap();
     caller
 }
 

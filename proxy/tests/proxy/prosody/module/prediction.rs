@@ -42,8 +42,7 @@ async fn until_printed(proxy: &TestProxy, text: &str) {
 async fn enter_without_resumption(site: &Site, transport: Transport, path: &str) -> Person {
     let mut person = site.person(1, path, "board").await;
     let url = format!("{}/{path}?room=board", person.base);
-    person.client.session = Session::connect(transport, &url, Some(path), async {}).await.unwrap();
-    person.client.session.bind().await.unwrap();
+    person.client.session = Session::log_in(transport, &url, Some(path)).await.unwrap();
 
     assert_eq!(person.enter("secret").await, PARTICIPANT);
     person.until_announced().await;

@@ -58,8 +58,7 @@ impl Studio {
 #[tokio::test]
 #[ignore = "needs Prosody: make test-all"]
 async fn only_sessions_that_jicofo_has_refused_are_kept_from_recorders() {
-    let as_admin = |it: String| it.replace("\"focus@focus.meet.test\"", "'focus@focus.meet.test', 'focus@meet.test'");
-    let shard = Shard::with_configuration(|it| as_admin(it).replace("\"roompin_brewery\"", "")).await;
+    let shard = Shard::with_breweries().await;
     let mut studio = Studio::open(&shard).await;
 
     // Jicofo tries a second recorder before it responds. A stop for a recorder that has the session must arrive.

@@ -199,8 +199,7 @@ async fn room_counts_as_failed_without_a_bridge_only_while_its_call_cannot_have_
 #[ignore = "needs Prosody: make test-all"]
 async fn jicofo_returns_to_its_brewery_whichever_of_its_threads_comes_first() {
     const BREWERY: &str = "jvbbrewery@internal.meet.test";
-    let as_admin = |it: String| it.replace("\"focus@focus.meet.test\"", "'focus@focus.meet.test', 'focus@meet.test'");
-    let shard = Shard::with_configuration(|it| as_admin(it).replace("\"roompin_brewery\"", "")).await;
+    let shard = Shard::with_breweries().await;
     let mut bridge = Person::log_in(shard.prosody.base(), "bridge", "board").await;
     let mut jicofo = Person::log_in(shard.prosody.base(), "focus", "board").await;
     bridge.join(BREWERY, "").await;

@@ -127,6 +127,13 @@ impl Shard {
         Self { prosody, replica, task }
     }
 
+    /// Starts a shard with breweries, on which a [`Person`] named `focus` can play Jicofo.
+    pub(super) async fn with_breweries() -> Self {
+        let as_admin =
+            |it: String| it.replace("\"focus@focus.meet.test\"", "'focus@focus.meet.test', 'focus@meet.test'");
+        Self::with_configuration(|it| as_admin(it).replace("\"roompin_brewery\"", "")).await
+    }
+
     pub(super) fn room<'a>(&'a self, name: &'a str) -> Room<'a> {
         Room { shard: self, name, jid: format!("{name}@{CONFERENCE}") }
     }

@@ -188,8 +188,7 @@ impl Site {
         let mut probe = Session::Bosh(Bosh::open(&url, async {}).await.unwrap());
         probe.expect("features").await.unwrap().child("mechanisms")?;
 
-        caller.client.session = Session::connect(Transport::Bosh, &url, Some(&user), async {}).await.unwrap();
-        caller.client.session.bind().await.unwrap();
+        caller.client.session = Session::log_in(Transport::Bosh, &url, Some(&user)).await.unwrap();
         Some(caller)
     }
 
