@@ -15,7 +15,10 @@ use std::{
     process::{Command, Output},
 };
 
-use crate::support::{TestProxy, poll_until};
+use crate::{
+    health::run,
+    support::{TestProxy, poll_until},
+};
 
 fn run_import(text: &str, directory: &Path, arguments: &[&str]) -> Output {
     fs::write(directory.join("haproxy.cfg"), text).unwrap();
@@ -26,13 +29,7 @@ fn run_import(text: &str, directory: &Path, arguments: &[&str]) -> Output {
 
 /// Waits until the output of `ctl haproxy` contains `expected`, and returns it.
 async fn until_ctl_haproxy(proxy: &TestProxy, expected: &str) -> String {
-    let ctl = async || {
-        let mut command = tokio::process::Command::new(env!("CARGO_BIN_EXE_roompin-proxy"));
-        let output = command.args(["ctl", "--address", &proxy.admin().to_string(), "haproxy"]).output().await.unwrap();
-        String::from_utf8(output.stdout).unwrap()
-    };
-
-    poll_until(expected, ctl, |output| output.contains(expected)).await
+    poll_until(expected, async || run(proxy, "ctl haproxy").await.1, |output| output.contains(expected)).await
 }
 
 /// The output of `roompin-proxy import --quiet`.

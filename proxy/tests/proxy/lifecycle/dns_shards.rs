@@ -139,8 +139,7 @@ async fn restarted_proxy_reaches_the_rooms_of_a_shard_that_dns_omits() {
     proxy.put("call", "b").await;
 
     announce(&dns, &[&a]);
-    proxy.process.signal("TERM");
-    assert!(proxy.process.wait(Duration::from_secs(30)).await.success());
+    proxy.process.terminate().await;
     proxy.restart().await;
     assert_eq!(proxy.tunnel("call").await.shard_name().await, "b");
 }
@@ -200,8 +199,7 @@ async fn replica_that_restarts_while_its_discovery_fails_is_not_ready() {
 
     announce(&dns, &[]);
     let proxy = &mut cluster.replicas[1].proxy;
-    proxy.process.signal("TERM");
-    assert!(proxy.process.wait(Duration::from_secs(30)).await.success());
+    proxy.process.terminate().await;
     proxy.process.restart();
 
     until_readiness(proxy, "isolated").await;

@@ -45,8 +45,7 @@ async fn restart_keeps_the_rooms_and_the_drain_without_any_setting() {
     let before = proxy.visit_all(&rooms("room", 40)).await;
     assert_eq!(proxy.admin_request("POST", "/v1/shards/a/drain").await.status, 200);
 
-    proxy.process.signal("TERM");
-    assert!(proxy.process.wait(Duration::from_secs(30)).await.success());
+    proxy.process.terminate().await;
     proxy.restart().await;
 
     assert_eq!(proxy.shard("a").await["state"], "draining");

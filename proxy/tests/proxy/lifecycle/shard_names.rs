@@ -1,7 +1,5 @@
 //! Two SRV names both list a shard `web-0`. The second source in the configuration has had the name first.
 
-use std::time::Duration;
-
 use testkit::stub::StubShard;
 
 use crate::support::{
@@ -70,8 +68,7 @@ async fn shard_keeps_its_name_through_an_upgrade_and_a_restart_while_its_lookup_
     until_conflict_is_reported(&proxy).await;
 
     dns.set_behaviour(IN_USE, DnsBehaviour::ServFail);
-    proxy.process.signal("TERM");
-    assert!(proxy.process.wait(Duration::from_secs(30)).await.success());
+    proxy.process.terminate().await;
     proxy.restart().await;
     assert_eq!(proxy.tunnel("call").await.shard_name().await, "in-use");
 

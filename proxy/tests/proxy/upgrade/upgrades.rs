@@ -31,13 +31,8 @@ impl Upgrades {
     pub(crate) async fn signal(&mut self, proxy: &TestProxy, serving: u32) -> u32 {
         let before = generation(proxy).await;
         send_signal(serving, "USR2");
-        until("another process serves", async || {
-            // The admin port is handed over too, so this request must never fail.
-            let text = reqwest::get(proxy.admin_url("/metrics")).await.unwrap().text().await.unwrap();
-            let mut numbers = text.lines().filter_map(|line| line.strip_prefix("roompin_upgrade_generation "));
-            numbers.any(|number| number.parse::<f64>().is_ok_and(|number| number > before))
-        })
-        .await;
+        // The admin port is handed over too, so these requests must never fail.
+        until("another process serves", async || generation(proxy).await > before).await;
         self.started(proxy).await
     }
 
