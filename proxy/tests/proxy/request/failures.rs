@@ -10,7 +10,7 @@ use tokio::{
 };
 
 use crate::support::{
-    Port, RawShard, TestProxy, stub, until,
+    Port, RawShard, TestProxy, stub,
     wire::{chunked, get, post, upgrade},
 };
 
@@ -98,21 +98,6 @@ async fn short_shard_restart_fails_no_request() {
     assert_eq!(proxy.send_raw(get(room)).await.status, 503);
     assert!(started.elapsed() >= Duration::from_millis(300));
     assert_eq!(proxy.metric("roompin_requests_total{outcome=\"connect_failed\",shard=\"s1\"}").await, 3.0);
-}
-
-#[tokio::test]
-async fn unresponsive_shard_results_in_504() {
-    let shard = RawShard::unresponsive().await;
-    let limits = "upstream: { response_timeout: 300ms }\ntunnels: { handshake_timeout: 300ms }\n";
-    let proxy = TestProxy::for_shards(&[("s1", shard.addr)], limits).await;
-    for request in [get("/http-bind?room=a"), get("/"), post("/http-bind?room=a", "hi"), upgrade("a", "")] {
-        assert_eq!(proxy.send_raw(&request).await.status, 504, "{request}");
-    }
-    // A request can time out before the shard has accepted its connection.
-    until("the upstream connections to close", async || shard.heads().len() >= 4 && shard.open() == 0).await;
-    // Each request is sent once: a request that the shard may have processed is not retried.
-    assert_eq!(shard.heads().len(), 4);
-    assert_eq!(proxy.metric("roompin_requests_total{outcome=\"shard_timeout\",shard=\"s1\"}").await, 3.0);
 }
 
 #[tokio::test]

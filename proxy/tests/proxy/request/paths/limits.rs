@@ -46,17 +46,28 @@ async fn limits_on_a_request_head_apply() {
 
 #[tokio::test]
 async fn silent_server_times_out() {
-    let server = RawShard::unresponsive().await;
     for path in PATHS_WITH_WEBSOCKET {
-        let (response, handshake) = if path == Path::WebSocket { ("1h", "100ms") } else { ("100ms", "5m") };
+        let server = RawShard::unresponsive().await;
+        let (response, handshake) = if path == Path::WebSocket { ("1h", "300ms") } else { ("300ms", "5m") };
         let settings =
             format!("upstream: {{response_timeout: {response}}}\ntunnels: {{handshake_timeout: {handshake}}}");
         let client = start(path, &server, &settings).await;
+
         for target in TARGETS {
             let (status, body) = client.get(target).await;
             assert_eq!(status, 504, "{path:?} {target}");
             client.secure.proxy.until_logged(&["status=504", &format!("bytes={}", body.len())]).await;
         }
+        if path != Path::WebSocket {
+            assert_eq!(client.get("/").await.0, 504, "{path:?}");
+            assert_eq!(client.send("POST", ROOM, Body::WithLength("hi")).await.0, 504, "{path:?}");
+            let timeouts = r#"roompin_requests_total{outcome="shard_timeout",shard="s1"}"#;
+            until("three timeouts to be counted", async || client.secure.proxy.metric(timeouts).await == 3.0).await;
+        }
+
+        // Each request is sent once: a request that the server may have processed is not retried.
+        let sent = if path == Path::WebSocket { 2 } else { 4 };
+        until("each connection to close", async || server.heads().len() == sent && server.open() == 0).await;
     }
 }
 
