@@ -85,7 +85,6 @@ async fn different_pages_and_modules_are_reported() {
     let mut shards = Shards(a, b);
     let plugin = shards.1.prosody.key_file().with_file_name("modules/mod_token_verification.lua");
     fs::write(&plugin, fs::read_to_string(&plugin).unwrap() + "-- Edited in place.\n").unwrap();
-    shards.1.prosody.process.kill();
     shards.1.prosody.process.restart();
 
     let proxy = shards.proxy("", true).await;

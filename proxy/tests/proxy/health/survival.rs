@@ -129,7 +129,6 @@ async fn status_names_the_shard_whose_module_is_older() {
         fs::read_to_string(&feed).unwrap().replace("content.version = VERSION;", "content.version = '0.1.0';"),
     )
     .unwrap();
-    shards.1.prosody.process.kill();
     shards.1.prosody.process.restart();
 
     let proxy = shards.proxy("", true).await;
@@ -162,7 +161,6 @@ async fn plugins_that_a_move_disturbs_are_named() {
     let path = directory.join("prosody.cfg.lua");
     let configuration = fs::read_to_string(&path).unwrap().replace("\"persistent_lobby\"", "'reservations'");
     fs::write(path, configuration.replace("'token_verification'", "'time_restricted'")).unwrap();
-    shards.0.prosody.process.kill();
     shards.0.prosody.process.restart();
 
     let proxy = shards.proxy("", true).await;

@@ -173,7 +173,6 @@ async fn restarted_module_waits_for_its_replicas_until_they_have_stayed_away_onc
     let _removed = Arc::clone(&shard.replica).lock_owned().await;
 
     for expected in [None, Some(true)] {
-        shard.prosody.process.kill();
         shard.prosody.process.restart();
         shard.prosody.ready().await;
 

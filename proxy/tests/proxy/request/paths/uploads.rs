@@ -48,10 +48,7 @@ async fn upload_of_1_gib_passes_in_constant_memory() {
     })
     .await;
     let client = start(&server).await;
-    let peak_kib = || {
-        let status = fs::read_to_string(format!("/proc/{}/status", client.secure.proxy.process.id())).unwrap();
-        status.split_once("VmHWM:").unwrap().1.split_whitespace().next().unwrap().parse::<u64>().unwrap()
-    };
+    let peak_kib = || testkit::memory_kib(client.secure.proxy.process.id(), "VmHWM").unwrap();
     for protocol in PROTOCOLS {
         upload(&client, protocol, "/dav/a", 1 << 20).await;
         let before = peak_kib();
