@@ -19,20 +19,14 @@ mod subjects;
 mod summary;
 mod workloads;
 
-use std::{
-    env, io,
-    io::Write as _,
-    net::{Ipv4Addr, SocketAddr},
-    path::PathBuf,
-    time::SystemTime,
-};
+use std::{env, io, io::Write as _, net::SocketAddr, path::PathBuf, time::SystemTime};
 
 use cpu::Cores;
 pub(crate) use cpu::hold;
 pub(crate) use options::Options;
 use rcgen::{PKCS_ECDSA_P256_SHA256, PKCS_RSA_SHA256};
 use result::{KeyType, RequestKind, Settings, SubjectRun, VersusRun};
-use subjects::{BASELINE_ID, Subject};
+use subjects::Subject;
 use tempfile::NamedTempFile;
 use testkit::{stub::FEED_KEY, tls::loopback_pem_file};
 use workloads::{Idle, SMALL, Workload};
@@ -119,20 +113,6 @@ impl Bench {
 
         kill_all(replicas).await?;
         Ok(name)
-    }
-
-    /// Excludes a baseline from the TURN rows if it rejects the field `tls.turn`.
-    async fn check_baseline_for_turn(&mut self) {
-        // The proxy connects to this address only for a TURN client.
-        let setup = Setup { turn: Some((Ipv4Addr::LOCALHOST, 9).into()), ..Setup::default() };
-        for subject in self.subjects_where(|subject| subject.id == BASELINE_ID) {
-            let started = self.start(subject, 1, setup).await;
-            self.subjects[subject].turn = match started {
-                Ok((_fleet, replicas)) => kill_all(replicas).await.is_ok(),
-                // Other errors are reported when the measurement starts the proxy.
-                Err(error) => !error.to_string().contains("tls.turn: unknown field"),
-            };
-        }
     }
 
     /// Returns the sections of Roompin's configuration that a setup needs.
@@ -241,9 +221,6 @@ pub(crate) async fn run(options: &Options) -> anyhow::Result<VersusRun> {
         step: 0,
         steps,
     };
-    if needs_coturn {
-        bench.check_baseline_for_turn().await;
-    }
     for (subject, run) in runs.iter_mut().enumerate() {
         run.key_exchange = Some(bench.key_exchange(subject).await?);
     }
