@@ -128,7 +128,7 @@ pub(super) async fn get(
 }
 
 /// Sends a request, checks the status of the response, passes its body to `receive`, and returns its headers.
-pub(super) async fn send(
+pub(crate) async fn send(
     connection: &mut SendRequest<Bytes>,
     request: Request<()>,
     mut receive: impl FnMut(&[u8]),

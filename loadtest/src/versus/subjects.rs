@@ -55,9 +55,9 @@ pub(super) struct Subject {
 
 impl Subject {
     /// Creates a subject that takes part in all measurements except splits.
-    fn new(id: &'static str, name: String, version: String, proxy: Proxy) -> anyhow::Result<Self> {
+    fn new(id: &'static str, name: String, version: String, proxy: Proxy) -> Self {
         let (extra_config, host) = (String::new(), Host::loopback());
-        Ok(Self { id, name, version, proxy, extra_config, host, load: true, memory: true, turn: true, splits: false })
+        Self { id, name, version, proxy, extra_config, host, load: true, memory: true, turn: true, splits: false }
     }
 
     /// Returns whether the proxy is measured under a workload.
@@ -99,14 +99,14 @@ pub(super) async fn select(options: &Options) -> anyhow::Result<Vec<Subject>> {
     ] {
         if load || splits {
             let proxy = Proxy::Haproxy(options.haproxy.clone(), template);
-            let subject = Subject::new(id, format!("HAProxy {number}, {kind}"), haproxy.clone(), proxy)?;
+            let subject = Subject::new(id, format!("HAProxy {number}, {kind}"), haproxy.clone(), proxy);
             subjects.push(Subject { load, memory: load && id != CACHE_ID, splits, ..subject });
         }
     }
     if !options.workloads().is_empty() && !options.without_nginx {
         let nginx = version(&options.nginx, "-v").await.context("the comparison needs nginx (--nginx)")?;
         let nginx = nginx.replace("nginx version: nginx/", "nginx ");
-        let subject = Subject::new(NGINX_ID, nginx.clone(), nginx, Proxy::Nginx(options.nginx.clone(), NGINX_PROXY))?;
+        let subject = Subject::new(NGINX_ID, nginx.clone(), nginx, Proxy::Nginx(options.nginx.clone(), NGINX_PROXY));
         subjects.push(Subject { memory: false, turn: false, ..subject });
     }
     Ok(subjects)
@@ -117,7 +117,7 @@ async fn roompin(id: &'static str, name: &str, binary: &Path, config: Option<&Pa
     let config = config.map(read).transpose()?.unwrap_or_default();
     let extra_config = format!("threads: 1\n{}", config.trim_start_matches('\u{feff}'));
     let version = version(binary, "--version").await?;
-    Ok(Subject { extra_config, ..Subject::new(id, name.to_owned(), version, Proxy::Roompin(binary.to_owned()))? })
+    Ok(Subject { extra_config, ..Subject::new(id, name.to_owned(), version, Proxy::Roompin(binary.to_owned())) })
 }
 
 /// Returns the first line of a binary's version output.

@@ -15,6 +15,7 @@ use tokio_tungstenite::{
 };
 
 use super::greedy::{Target, connect};
+use crate::load::http2;
 
 /// A participant's WebSocket.
 pub(super) struct Call {
@@ -64,12 +65,7 @@ impl Call {
     }
 }
 
-async fn fetch(send: SendRequest<Bytes>, path: String) -> anyhow::Result<()> {
+async fn fetch(mut send: SendRequest<Bytes>, path: String) -> anyhow::Result<()> {
     let request = Request::get(format!("https://localhost{path}")).body(())?;
-    let (head, mut body) = send.ready().await?.send_request(request, true)?.0.await?.into_parts();
-    ensure!(head.status.is_success(), "status {}", head.status);
-    while let Some(data) = body.data().await {
-        body.flow_control().release_capacity(data?.len())?;
-    }
-    Ok(())
+    http2::send(&mut send, request, |_| {}).await.map(drop)
 }
