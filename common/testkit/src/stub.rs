@@ -118,13 +118,10 @@ impl StubShard {
     }
 
     /// Returns the request count for each value of the `room` query parameter, exactly as received (still encoded). At
-    /// most [`StubShard::MAX_ROOMS`] values are kept.
+    /// most 100,000 values are kept.
     pub fn rooms_seen(&self) -> BTreeMap<String, u64> {
         self.state.rooms()
     }
-
-    /// Maximum number of values in [`StubShard::rooms_seen`].
-    pub const MAX_ROOMS: usize = state::MAX_ROOMS;
 
     /// Maximum size of a response body that a client can request.
     pub const MAX_ANSWER: usize = protocol::MAX_RESPONSE_BYTES;

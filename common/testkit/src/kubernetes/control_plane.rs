@@ -5,9 +5,7 @@ mod processes;
 
 use std::{
     env,
-    io::{BufRead, BufReader},
     path::{Path, PathBuf},
-    process::{Child, Command, Stdio},
     sync::OnceLock,
 };
 
@@ -18,8 +16,7 @@ use kube::{
 
 use self::processes::Processes;
 
-/// Directory that contains etcd, kube-apiserver and kube-controller-manager, by default `target/control-plane`. If the
-/// path is a file, it is run as a launcher instead: see [`ControlPlane::from_launcher`].
+/// Directory that contains etcd, kube-apiserver and kube-controller-manager, by default `target/control-plane`.
 const PROGRAMS_ENV: &str = "CONTROL_PLANE";
 /// Path of the kubeconfig of a running control plane that has Roompin's CRDs and no nodes.
 const KUBECONFIG_ENV: &str = "KUBECONFIG_TEST";
@@ -28,7 +25,6 @@ const KUBECONFIG_ENV: &str = "KUBECONFIG_TEST";
 pub struct ControlPlane {
     kubeconfig: PathBuf,
     _processes: Option<Processes>,
-    launcher: Option<Child>,
 }
 
 impl ControlPlane {
@@ -37,7 +33,7 @@ impl ControlPlane {
     pub fn shared() -> &'static Self {
         static SHARED: OnceLock<ControlPlane> = OnceLock::new();
         SHARED.get_or_init(|| match env::var_os(KUBECONFIG_ENV).filter(|path| !path.is_empty()) {
-            Some(path) => Self { kubeconfig: path.into(), _processes: None, launcher: None },
+            Some(path) => Self { kubeconfig: path.into(), _processes: None },
             None => Self::start(&["deploy/crds/jitsis.yaml", "deploy/crds/jitsishards.yaml"]),
         })
     }
@@ -53,29 +49,10 @@ impl ControlPlane {
         let programs = env::var_os(PROGRAMS_ENV).filter(|path| !path.is_empty());
         let programs = programs.map_or(root.join("target/control-plane"), PathBuf::from);
         let definitions: Vec<_> = definitions.iter().map(|file| root.join(file)).collect();
-        if programs.is_file() {
-            return Self::from_launcher(&programs, &definitions);
-        }
         assert!(programs.is_dir(), "{} is missing: run `make control-plane`", programs.display());
         let processes = launch::launch(&programs, &definitions)
             .unwrap_or_else(|error| panic!("the control plane in {} failed to start: {error}", programs.display()));
-        Self { kubeconfig: processes.directory().join(launch::KUBECONFIG), _processes: Some(processes), launcher: None }
-    }
-
-    /// Starts a control plane through a launcher program. The launcher takes CRD files as arguments, prints the path of
-    /// a kubeconfig once the control plane is ready, and exits when its standard input is closed.
-    fn from_launcher(program: &Path, definitions: &[PathBuf]) -> Self {
-        let mut launcher = Command::new(program)
-            .args(definitions)
-            .stdin(Stdio::piped())
-            .stdout(Stdio::piped())
-            .stderr(Stdio::null())
-            .spawn()
-            .unwrap_or_else(|error| panic!("{}: {error}", program.display()));
-        let mut line = String::new();
-        let read = launcher.stdout.take().map(|out| BufReader::new(out).read_line(&mut line));
-        assert!(matches!(read, Some(Ok(1..))), "{} has exited: run it by hand to see why", program.display());
-        Self { kubeconfig: line.trim_end().into(), _processes: None, launcher: Some(launcher) }
+        Self { kubeconfig: processes.directory().join(launch::KUBECONFIG), _processes: Some(processes) }
     }
 
     /// Returns the path of the administrator's kubeconfig.
@@ -103,14 +80,5 @@ impl ControlPlane {
             .map_err(|error| error.to_string())
             .and_then(|config| Client::try_from(config).map_err(|error| error.to_string()));
         client.unwrap_or_else(|error| panic!("{}: {error}", self.kubeconfig.display()))
-    }
-}
-
-impl Drop for ControlPlane {
-    fn drop(&mut self) {
-        if let Some(launcher) = &mut self.launcher {
-            drop(launcher.stdin.take());
-            let _ = launcher.wait();
-        }
     }
 }

@@ -11,7 +11,7 @@ use hyper::{StatusCode, header::HeaderValue};
 use parking_lot::{Mutex, MutexGuard};
 
 /// Maximum number of rooms whose requests are counted.
-pub(super) const MAX_ROOMS: usize = 100_000;
+const MAX_ROOMS: usize = 100_000;
 
 /// Settings that tests can change while the stub runs.
 #[derive(Debug)]
