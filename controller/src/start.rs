@@ -28,7 +28,7 @@ use crate::{
 const STACK_SIZE: usize = 8 * 1024 * 1024;
 
 /// An exit code and the message that explains it.
-type Failure = (u8, String);
+type ExitReason = (u8, String);
 
 /// Runs the program with the process arguments.
 pub fn main() -> ExitCode {
@@ -73,16 +73,16 @@ fn start_machines(args: &Machines) -> ExitCode {
     })
 }
 
-fn usage(error: impl Display) -> Failure {
+fn usage(error: impl Display) -> ExitReason {
     (EXIT_USAGE, format!("{error}"))
 }
 
-fn unavailable(error: &anyhow::Error) -> Failure {
+fn unavailable(error: &anyhow::Error) -> ExitReason {
     (EXIT_UNAVAILABLE, format!("{error:#}"))
 }
 
 /// Sets up logging and the runtime, and runs `work` in it.
-fn run_process(log_level: &str, log_format: LogFormat, work: impl Future<Output = Result<(), Failure>>) -> ExitCode {
+fn run_process(log_level: &str, log_format: LogFormat, work: impl Future<Output = Result<(), ExitReason>>) -> ExitCode {
     let filter = common::log_filter::parse(log_level);
     let filter = match filter.and_then(|filter| EnvFilter::try_new(filter).map_err(|error| error.to_string())) {
         Ok(filter) => filter,

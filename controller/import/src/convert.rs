@@ -4,7 +4,7 @@ use serde_json::Value;
 
 use crate::{
     draft::Imported,
-    report::{Origin, Report, Verdict},
+    report::{Origin, Report, SettingVerdict},
     source::{self, Source},
     translate::{Rejected, translate},
 };
@@ -102,8 +102,9 @@ fn causes<'a>(problem: &str, report: &'a Report) -> Vec<&'a Origin> {
         }
     };
 
-    let carried =
-        report.iter().filter(|(origin, verdict)| matches!(verdict, Verdict::Carried(field) if is_cause(origin, field)));
+    let carried = report
+        .iter()
+        .filter(|(origin, verdict)| matches!(verdict, SettingVerdict::Carried(field) if is_cause(origin, field)));
     carried.map(|(origin, _)| origin).collect()
 }
 

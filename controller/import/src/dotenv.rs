@@ -1,7 +1,7 @@
 //! Parses `.env` files as Docker Compose does.
 
 use crate::{
-    report::{Origin, Report, Verdict},
+    report::{Origin, Report, SettingVerdict},
     setting::{MAX_BYTES, Setting, Settings, path},
     template,
     variables::{is_confidential, may_restrict_access},
@@ -65,11 +65,14 @@ pub(crate) fn is_ignored(line: &str) -> bool {
     line.is_empty() || line.starts_with('#')
 }
 
-fn unread_line(line: &str) -> Verdict {
+fn unread_line(line: &str) -> SettingVerdict {
     if template::is_directive(line) {
         return template::directive_verdict();
     }
-    Verdict::decision_about(may_restrict_access(line), "not imported, because the line is not of the form NAME=VALUE")
+    SettingVerdict::decision_about(
+        may_restrict_access(line),
+        "not imported, because the line is not of the form NAME=VALUE",
+    )
 }
 
 /// Splits an assignment into the variable's name and the text after the separator. Returns `None` for any other line.

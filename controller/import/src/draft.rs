@@ -5,13 +5,14 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde_json::{Map, Value, json};
 
 use crate::{
-    report::{OVERRIDDEN, Origin, Report, Verdict},
+    report::{OVERRIDDEN, Origin, Report, SettingVerdict},
     rules::{COMPONENTS, REGISTERED_USERS},
     setting::path,
     variables::{is_true, may_restrict_access, mentions, readers},
 };
 
-pub(crate) const UNKNOWN_DOMAIN: Verdict = Verdict::Required("the public host name is unknown; set it in 'domain'");
+pub(crate) const UNKNOWN_DOMAIN: SettingVerdict =
+    SettingVerdict::Required("the public host name is unknown; set it in 'domain'");
 
 /// The variables that configure a login, but do not enable it.
 const LOGIN_SETTINGS: [&str; 7] = [
@@ -111,7 +112,7 @@ impl Draft {
         format!("{}-imported", self.name)
     }
 
-    pub(crate) fn note(&mut self, origin: &Origin, verdict: Verdict) {
+    pub(crate) fn note(&mut self, origin: &Origin, verdict: SettingVerdict) {
         self.report.push((origin.clone(), verdict));
     }
 
@@ -125,7 +126,7 @@ impl Draft {
 
         let field = format!("spec.{}", field.join("."));
         if let Some(earlier) = self.origins.insert(field.clone(), origin.clone()) {
-            self.report.push((earlier, if *slot == value { Verdict::Carried(field) } else { OVERRIDDEN }));
+            self.report.push((earlier, if *slot == value { SettingVerdict::Carried(field) } else { OVERRIDDEN }));
         }
         *slot = value;
     }
@@ -156,7 +157,7 @@ impl Draft {
         let is_internal = |content: &Content| matches!(content, Content::Plain(text) if text == "internal");
         let unused =
             self.variables.extract_if(.., |(_, name), (content, _)| name == "AUTH_TYPE" && is_internal(content));
-        self.report.extend(unused.map(|(_, (_, origin))| (origin, Verdict::Unneeded("ENABLE_AUTH is not set"))));
+        self.report.extend(unused.map(|(_, (_, origin))| (origin, SettingVerdict::Unneeded("ENABLE_AUTH is not set"))));
 
         let is_login_setting = |name: &str| LOGIN_SETTINGS.contains(&name) && self.prosody_value(name) != Some("");
         let Some((_, (_, origin))) = self.variables.iter().find(|((_, name), _)| is_login_setting(name)) else {
@@ -165,7 +166,7 @@ impl Draft {
         let origin = origin.clone();
 
         let advice = "ENABLE_AUTH is not set here, but may be set elsewhere; to require this login, change it to '1'";
-        self.note(&origin, Verdict::blocking(advice));
+        self.note(&origin, SettingVerdict::blocking(advice));
         self.set_variable(&Origin::new("default", 0, "ENABLE_AUTH"), None, "ENABLE_AUTH", Content::Plain("0".into()));
     }
 
@@ -194,14 +195,14 @@ impl Draft {
 
         if !may_replace_login && !has_unread_variables {
             let unused = self.variables.extract_if(.., |(_, name), _| mentions(name, &["jwt_", "ldap_", "matrix_"]));
-            let verdict = Verdict::Unneeded("AUTH_TYPE does not select this login, so registered users log in");
+            let verdict = SettingVerdict::Unneeded("AUTH_TYPE does not select this login, so registered users log in");
             self.report.extend(unused.map(|(_, (_, origin))| (origin, verdict.clone())));
         }
 
         let must_keep_variables = has_own_variables || may_replace_login || has_unread_variables;
         let (Some(guests), false) = (guests, must_keep_variables) else {
             let advice = "registered users are not imported; if you have any, use 'accounts' instead of the variables";
-            return self.note(&origin, Verdict::decision(advice));
+            return self.note(&origin, SettingVerdict::decision(advice));
         };
 
         let accounts = json!({"secretName": format!("{}-accounts", self.name), "guests": guests});
@@ -210,7 +211,7 @@ impl Draft {
                 self.set(&origin, &path("accounts"), accounts.clone());
             }
         }
-        self.note(&origin, Verdict::decision(REGISTERED_USERS));
+        self.note(&origin, SettingVerdict::decision(REGISTERED_USERS));
     }
 
     /// Moves the variables into the spec, and returns the contents of the Secret.
@@ -244,12 +245,15 @@ impl Draft {
                 if is_missing {
                     continue;
                 }
-                self.note(&origin, Verdict::Carried(format!("spec.{component}.env")));
+                self.note(&origin, SettingVerdict::Carried(format!("spec.{component}.env")));
 
                 if self.spec[component].get("envFrom").is_some() && !self.listed_variables.contains(&origin) {
                     let advice = "it now overrides 'extraEnvFrom'; remove it if one of those sources also sets it";
                     let checks_logins = ["prosody", "jicofo"].contains(&component);
-                    self.note(&origin, Verdict::decision_about(checks_logins && may_restrict_access(&name), advice));
+                    self.note(
+                        &origin,
+                        SettingVerdict::decision_about(checks_logins && may_restrict_access(&name), advice),
+                    );
                 }
             }
         }
@@ -282,7 +286,7 @@ impl Draft {
         let metadata = json!({"name": self.object_name()});
         let Self { name, mut spec, files, mut report, origins, .. } = self;
 
-        report.extend(origins.into_iter().map(|(field, origin)| (origin, Verdict::Carried(field))));
+        report.extend(origins.into_iter().map(|(field, origin)| (origin, SettingVerdict::Carried(field))));
         report.sort();
 
         // A verdict on a whole section is recorded once for each setting in it, under the section's name. Remove these

@@ -7,7 +7,7 @@ use std::{
 };
 
 use crate::{
-    report::{Origin, Report, Verdict},
+    report::{Origin, Report, SettingVerdict},
     setting::{Path, Setting},
 };
 
@@ -92,11 +92,11 @@ pub(crate) fn extract(settings: Vec<(Path, Setting)>, prefix: &[String], report:
         let login_key = path.iter().position(|key| LOGIN_KEYS.contains(&key.as_str()));
         let (length, verdict) = match login_key {
             Some(index) => {
-                (index + 1, Verdict::blocking("not imported, because the chart's values are under another key"))
+                (index + 1, SettingVerdict::blocking("not imported, because the chart's values are under another key"))
             }
             None => {
                 let shared = path.iter().zip(prefix).take_while(|(one, other)| one == other).count();
-                (path.len().min(shared + 1), Verdict::Unread("it belongs to the parent chart"))
+                (path.len().min(shared + 1), SettingVerdict::Unread("it belongs to the parent chart"))
             }
         };
 

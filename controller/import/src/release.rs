@@ -4,7 +4,7 @@ use std::cmp::Reverse;
 
 use crate::{
     parent::{self, Place},
-    report::{Origin, Report, Verdict},
+    report::{Origin, Report, SettingVerdict},
     setting::{Path, Setting, Settings},
 };
 
@@ -47,7 +47,7 @@ pub(crate) fn merge(mut releases: Vec<(usize, Release)>, report: &mut Report) ->
         let has_other_parent =
             place.score > 0 && known_prefix.replace(place.prefix.clone()).is_some_and(|known| known != place.prefix);
         if has_other_parent {
-            report.push((release.origin, Verdict::blocking(OTHER_PARENT)));
+            report.push((release.origin, SettingVerdict::blocking(OTHER_PARENT)));
         }
         let prefix = known_prefix.as_deref().unwrap_or_default();
 
@@ -65,12 +65,12 @@ pub(crate) fn merge(mut releases: Vec<(usize, Release)>, report: &mut Report) ->
     settings
 }
 
-fn not_given(name: Option<&str>) -> Verdict {
+fn not_given(name: Option<&str>) -> SettingVerdict {
     let advice = match name {
         Some(name) => format!("add {} to the command, or carry its values over", name.escape_debug()),
         None => "carry them over".to_owned(),
     };
-    Verdict::Blocking(format!("it names values that were not read; {advice}"))
+    SettingVerdict::Blocking(format!("it names values that were not read; {advice}"))
 }
 
 /// Replaces each reference in a release with the values that it names, if those values are among the inputs. They then
@@ -140,7 +140,11 @@ fn choose(releases: Vec<Release>, known_prefix: Option<&[String]>, report: &mut 
         let has_references = release.layers.iter().any(|layer| matches!(layer, Layer::Reference { .. }));
 
         let may_be_jitsi = place.score > 0 || is_plain || has_references;
-        let verdict = if may_be_jitsi { Verdict::blocking(OTHER_RELEASE) } else { Verdict::Unread("another release") };
+        let verdict = if may_be_jitsi {
+            SettingVerdict::blocking(OTHER_RELEASE)
+        } else {
+            SettingVerdict::Unread("another release")
+        };
         report.push((release.origin, verdict));
     }
     chosen

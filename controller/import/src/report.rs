@@ -33,7 +33,7 @@ impl fmt::Display for Origin {
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum Verdict {
+pub(crate) enum SettingVerdict {
     /// The setting became the field with this path.
     Carried(String),
     Unneeded(&'static str),
@@ -48,10 +48,10 @@ pub(crate) enum Verdict {
     Required(&'static str),
 }
 
-pub(crate) const OVERRIDDEN: Verdict = Verdict::Unneeded("another setting overrides it");
-pub(crate) const EMPTY: Verdict = Verdict::Unneeded("it is empty");
+pub(crate) const OVERRIDDEN: SettingVerdict = SettingVerdict::Unneeded("another setting overrides it");
+pub(crate) const EMPTY: SettingVerdict = SettingVerdict::Unneeded("it is empty");
 
-impl Verdict {
+impl SettingVerdict {
     pub(crate) fn decision(advice: &str) -> Self {
         Self::Decision(advice.to_owned())
     }
@@ -74,7 +74,7 @@ impl Verdict {
     }
 }
 
-impl fmt::Display for Verdict {
+impl fmt::Display for SettingVerdict {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Carried(field) => write!(f, "carried over: {}", field.escape_debug()),
@@ -87,4 +87,4 @@ impl fmt::Display for Verdict {
     }
 }
 
-pub(crate) type Report = Vec<(Origin, Verdict)>;
+pub(crate) type Report = Vec<(Origin, SettingVerdict)>;

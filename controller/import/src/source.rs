@@ -9,7 +9,7 @@ use common::text::{is_markdown_fence, plain_lines};
 use crate::{
     dotenv, parent,
     release::{self, NO_VALUES},
-    report::{EMPTY, Origin, Report, Verdict},
+    report::{EMPTY, Origin, Report, SettingVerdict},
     rules::{ALL_CHARTS, DOCKER, ELEMENT, HELM, Rule, SCALER, TOOL_KEYS, matches_any},
     setting::{Setting, Settings, path},
     variables::{mentions, readers},
@@ -215,7 +215,9 @@ fn effective(source: Source, mut settings: Settings, report: &mut Report) -> Res
             // `ingress.hosts` is kept, because Element's chart derives its URL from it even if the Ingress is disabled.
             let ignored =
                 settings.0.extract_if(.., |path, _| path.starts_with(&section) && *path != ["ingress", "hosts"]);
-            report.extend(ignored.map(|(_, setting)| (setting.origin, Verdict::Unneeded("its section is disabled"))));
+            report.extend(
+                ignored.map(|(_, setting)| (setting.origin, SettingVerdict::Unneeded("its section is disabled"))),
+            );
         }
     }
     Ok(settings)
@@ -253,13 +255,13 @@ fn first_shard(all: &Settings, report: &mut Report) -> Settings {
         {
             kept.0.insert(path.clone(), setting.clone());
         } else if !is_shard && !holds_anchors {
-            note(Verdict::decision(
+            note(SettingVerdict::decision(
                 "not imported, because it is outside the shards; check whether your chart reads it",
             ));
         } else if !shards.contains(section) || rest.is_empty() {
-            note(Verdict::Unneeded("only the values of enabled shards take effect"));
+            note(SettingVerdict::Unneeded("only the values of enabled shards take effect"));
         } else if rest == ["enabled"] {
-            note(Verdict::Carried("spec.shards".to_owned()));
+            note(SettingVerdict::Carried("spec.shards".to_owned()));
         } else {
             let value = |shard: &String| all.0.get(&[std::slice::from_ref(shard), rest].concat()).map(|one| &one.value);
             let differs = shards.iter().any(|shard| value(shard) != Some(&setting.value));
@@ -268,9 +270,9 @@ fn first_shard(all: &Settings, report: &mut Report) -> Settings {
             let may_restrict_access = !is_placement && !["jvb", "coturn"].contains(&rest[0].as_str());
 
             if differs {
-                note(Verdict::decision_about(may_restrict_access, DIFFERS));
+                note(SettingVerdict::decision_about(may_restrict_access, DIFFERS));
             } else if !is_first {
-                note(Verdict::Unneeded("the first shard has the same value"));
+                note(SettingVerdict::Unneeded("the first shard has the same value"));
             }
             if is_first || has_newer_tag(&kept, rest, setting) {
                 kept.0.insert(rest.to_vec(), setting.clone());

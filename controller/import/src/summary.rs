@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use crate::{
     convert::{Access, Converted, locate},
-    report::{Origin, Report, Verdict},
+    report::{Origin, Report, SettingVerdict},
     source::Source,
     version::DEFAULT_TAG,
 };
@@ -43,9 +43,9 @@ pub(crate) fn lines(converted: &Converted, quiet: bool) -> Vec<String> {
     let warnings = converted.accepted.warnings.iter().map(|warning| locate(warning, report));
     lines.extend(warnings.chain(access_warning(converted)).map(|warning| format!("warning: {warning}")));
 
-    let count = |is_kind: fn(&Verdict) -> bool| report.iter().filter(|(_, verdict)| is_kind(verdict)).count();
-    let carried = count(|verdict| matches!(verdict, Verdict::Carried(_)));
-    let unneeded = count(|verdict| matches!(verdict, Verdict::Unneeded(_)));
+    let count = |is_kind: fn(&SettingVerdict) -> bool| report.iter().filter(|(_, verdict)| is_kind(verdict)).count();
+    let carried = count(|verdict| matches!(verdict, SettingVerdict::Carried(_)));
+    let unneeded = count(|verdict| matches!(verdict, SettingVerdict::Unneeded(_)));
     let tag = converted.imported.jitsi["spec"]["image"]["tag"].as_str().unwrap_or(DEFAULT_TAG);
 
     lines.extend([
@@ -59,7 +59,7 @@ pub(crate) fn lines(converted: &Converted, quiet: bool) -> Vec<String> {
 }
 
 /// Groups the settings that need the same decision. The decisions that withhold the shards come last.
-fn decisions(report: &Report) -> Vec<(&Verdict, Vec<&Origin>)> {
+fn decisions(report: &Report) -> Vec<(&SettingVerdict, Vec<&Origin>)> {
     let mut groups = BTreeMap::<_, Vec<_>>::new();
     for (origin, verdict) in report.iter().filter(|(_, verdict)| verdict.needs_decision()) {
         groups.entry(verdict).or_default().push(origin);
@@ -125,7 +125,7 @@ pub(crate) fn withheld_advice(shards: u64) -> String {
 
 fn unread(converted: &Converted) -> String {
     let report = converted.imported.report.iter();
-    let origins = report.filter(|(_, verdict)| matches!(verdict, Verdict::Unread(_))).map(|(origin, _)| origin);
+    let origins = report.filter(|(_, verdict)| matches!(verdict, SettingVerdict::Unread(_))).map(|(origin, _)| origin);
     let names: Vec<_> = origins.map(|origin| origin.name.escape_debug().to_string()).collect();
 
     let general = if converted.source == Source::Docker { UNREAD_FOR_DOCKER } else { UNREAD_FOR_HELM };

@@ -1,6 +1,6 @@
 //! Recognises text that another tool replaces before a file is used. The importer evaluates none of it.
 
-use crate::report::Verdict;
+use crate::report::SettingVerdict;
 
 pub(crate) const PLACEHOLDER: &str =
     "not imported, because it is a placeholder or encrypted; carry its real value over";
@@ -14,8 +14,8 @@ const DIRECTIVES: [&str; 5] = ["{{", "{%", "{#", "%{", "${"];
 
 /// Returns the verdict on a template directive: a line that a template engine expands, or that controls which other
 /// lines it outputs.
-pub(crate) fn directive_verdict() -> Verdict {
-    Verdict::blocking("this line of a template was not evaluated; import the rendered file instead")
+pub(crate) fn directive_verdict() -> SettingVerdict {
+    SettingVerdict::blocking("this line of a template was not evaluated; import the rendered file instead")
 }
 
 pub(crate) fn is_directive(line: &str) -> bool {

@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 
 use crate::{
     draft::{Content, Draft, Imported, Scope, Tag, UNKNOWN_DOMAIN, secret_key},
-    report::{EMPTY, Origin, Verdict},
+    report::{EMPTY, Origin, SettingVerdict},
     rules::{self, Action, VARIABLES},
     setting::{Setting, path},
     source::{Input, Source},
@@ -92,7 +92,7 @@ impl Step<'_> {
         let verdict = if is_domain {
             UNKNOWN_DOMAIN
         } else {
-            Verdict::decision_about(may_restrict_access(self.name) || action.can_block(), &reason)
+            SettingVerdict::decision_about(may_restrict_access(self.name) || action.can_block(), &reason)
         };
         draft.note(&self.setting.origin, verdict);
     }
@@ -101,16 +101,19 @@ impl Step<'_> {
     fn apply(self, action: Action, draft: &mut Draft) -> Result<(), String> {
         match action {
             Action::Skip(_) if !self.rest.is_empty() => return Err(UNKNOWN_VALUE.to_owned()),
-            Action::Skip(reason) | Action::SkipSection(reason) => self.note(Verdict::Unneeded(reason), draft),
-            Action::Decide(advice) => self.note(Verdict::decision(advice), draft),
-            Action::Block(advice) => self.note(Verdict::blocking(advice), draft),
+            Action::Skip(reason) | Action::SkipSection(reason) => self.note(SettingVerdict::Unneeded(reason), draft),
+            Action::Decide(advice) => self.note(SettingVerdict::decision(advice), draft),
+            Action::Block(advice) => self.note(SettingVerdict::blocking(advice), draft),
             Action::Advise(action, advice) => {
                 self.apply(*action, draft)?;
-                self.note(Verdict::decision(advice), draft);
+                self.note(SettingVerdict::decision(advice), draft);
             }
             Action::Refer(action) => {
                 self.apply(*action, draft)?;
-                self.note(Verdict::Unread("the objects that it names must exist in the Jitsi's namespace"), draft);
+                self.note(
+                    SettingVerdict::Unread("the objects that it names must exist in the Jitsi's namespace"),
+                    draft,
+                );
             }
             Action::Switch(on, off) => self.switch(*on, *off, draft)?,
             Action::Matches(patterns, matching, other) => {
@@ -197,7 +200,7 @@ impl Step<'_> {
 
     /// Reports a verdict under the name of the section that the rule's pattern matched, instead of the setting's full
     /// name. All settings of that section then share one line of the report.
-    fn note(self, verdict: Verdict, draft: &mut Draft) {
+    fn note(self, verdict: SettingVerdict, draft: &mut Draft) {
         let mut origin = self.setting.origin.clone();
         origin.name.truncate(origin.name.len() - self.rest.iter().map(|key| key.len() + 1).sum::<usize>());
         draft.note(&origin, verdict);
@@ -286,7 +289,10 @@ impl Step<'_> {
         match self.content(name) {
             Ok(content) => {
                 if matches!(content, Content::Reference(_)) {
-                    self.note(Verdict::Unread("the source of its value must exist in the Jitsi's namespace"), draft);
+                    self.note(
+                        SettingVerdict::Unread("the source of its value must exist in the Jitsi's namespace"),
+                        draft,
+                    );
                 }
                 draft.set_variable(&self.setting.origin, scope, name, content);
                 Ok(())
@@ -355,7 +361,7 @@ impl Step<'_> {
 
         if url.starts_with("http:") || !["", ":443"].contains(&suffix) {
             let advice = "the new URL uses HTTPS, port 443 and no path; to keep yours, add PUBLIC_URL to 'variables'";
-            self.note(Verdict::decision(advice), draft);
+            self.note(SettingVerdict::decision(advice), draft);
         }
         self.set("domain", host.into(), draft)
     }
@@ -379,7 +385,7 @@ impl Step<'_> {
 
             let is_root = |path: &Value| path == "/" || path["path"] == "/";
             if rule["paths"].as_array().is_some_and(|paths| !paths.iter().any(is_root)) {
-                self.note(Verdict::decision("the new Ingress serves all paths"), draft);
+                self.note(SettingVerdict::decision("the new Ingress serves all paths"), draft);
             }
         }
 

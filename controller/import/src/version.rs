@@ -3,7 +3,7 @@
 
 use crate::{
     draft::Draft,
-    report::{Origin, Verdict},
+    report::{Origin, SettingVerdict},
     rules::COMPONENTS,
     setting::path,
 };
@@ -68,15 +68,15 @@ pub(crate) fn choose(draft: &mut Draft) {
         if Some(version) == newest {
             draft.set(&tag.origin, &path("image.tag"), without_digest(&tag.text).into());
         } else if newest >= Some(Version::Stable) && version < Version::Stable {
-            draft.note(&tag.origin, Verdict::decision(REPLACED));
+            draft.note(&tag.origin, SettingVerdict::decision(REPLACED));
         } else {
-            draft.note(&tag.origin, Verdict::Unneeded("all components get a newer release"));
+            draft.note(&tag.origin, SettingVerdict::Unneeded("all components get a newer release"));
         }
 
         if version >= Version::Stable {
-            draft.note(&tag.origin, Verdict::decision(FLOATING));
+            draft.note(&tag.origin, SettingVerdict::decision(FLOATING));
         } else if tag.text.contains('@') {
-            draft.note(&tag.origin, Verdict::decision(DIGEST));
+            draft.note(&tag.origin, SettingVerdict::decision(DIGEST));
         }
     }
 
@@ -90,6 +90,6 @@ pub(crate) fn choose(draft: &mut Draft) {
     let chosen = draft.spec["image"]["tag"].as_str().unwrap_or(DEFAULT_TAG);
     let advice = format!("the files do not show your Jitsi release; if it is newer than {chosen}, set 'image.tag'");
     for origin in unknown {
-        draft.note(&origin, Verdict::decision(&advice));
+        draft.note(&origin, SettingVerdict::decision(&advice));
     }
 }

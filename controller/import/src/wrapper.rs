@@ -10,7 +10,7 @@ use serde_json::Value;
 use crate::{
     parent,
     release::{Layer, NO_VALUES, Release},
-    report::{Origin, Report, Verdict},
+    report::{Origin, Report, SettingVerdict},
     setting::{Path, Setting},
     template,
     variables::mentions,
@@ -87,7 +87,7 @@ impl Reader<'_> {
         let terraform = template::terraform(text);
         for line in terraform.iter().flat_map(|(_, other_values)| other_values) {
             let advice = "only here-documents are read; import the output of 'helm get values --all RELEASE' instead";
-            self.report.push((self.origin(*line, ""), Verdict::blocking(advice)));
+            self.report.push((self.origin(*line, ""), SettingVerdict::blocking(advice)));
         }
 
         let text = terraform.as_ref().map_or(text, |(yaml, _)| yaml);
@@ -130,7 +130,7 @@ impl Reader<'_> {
             document.get("services").is_some_and(|all| all.children().any(|one| one.get("image").is_some()));
         let problem = match (kind, &document.content) {
             (Some(kind), _) => {
-                let unread = (self.origin(line, kind), Verdict::Unread("it is no release of a Jitsi chart"));
+                let unread = (self.origin(line, kind), SettingVerdict::Unread("it is no release of a Jitsi chart"));
                 self.report.extend((!HARMLESS_KINDS.contains(&kind)).then_some(unread));
                 return Ok(releases);
             }
@@ -226,7 +226,7 @@ impl Reader<'_> {
         for (role, key, field) in &fields {
             if *key == "values" && node.get("valuesObject").is_some() {
                 let reason = "Argo CD ignores it if 'valuesObject' is set";
-                self.report.push((self.origin(field.line, key), Verdict::Unneeded(reason)));
+                self.report.push((self.origin(field.line, key), SettingVerdict::Unneeded(reason)));
                 continue;
             }
 
@@ -238,7 +238,7 @@ impl Reader<'_> {
                     (Role::Parameters, _) => layers.extend(self.read_parameters(key, item)),
                     (Role::Unevaluated, _) if item.text() == Some("override") => {}
                     (Role::Unevaluated, _) => {
-                        self.report.push((self.origin(field.line, key), Verdict::blocking(UNEVALUATED)));
+                        self.report.push((self.origin(field.line, key), SettingVerdict::blocking(UNEVALUATED)));
                     }
                 }
             }
@@ -254,7 +254,7 @@ impl Reader<'_> {
     fn report_patches(&mut self, node: &Node) {
         for key in PATCH_KEYS.split(' ') {
             if let Some(patches) = node.get(key).filter(|patches| !patches.items().is_empty()) {
-                self.report.push((self.origin(patches.line, key), Verdict::blocking(UNEVALUATED)));
+                self.report.push((self.origin(patches.line, key), SettingVerdict::blocking(UNEVALUATED)));
             }
         }
     }
@@ -319,7 +319,7 @@ impl Reader<'_> {
         for (name, value, line) in parameters {
             let (Some(path), Some(value)) = (parameter_path(name), value) else {
                 let advice = "this form of parameter is not imported; carry it over";
-                self.report.push((self.origin(line, key), Verdict::blocking(advice)));
+                self.report.push((self.origin(line, key), SettingVerdict::blocking(advice)));
                 continue;
             };
 

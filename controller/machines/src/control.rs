@@ -9,7 +9,7 @@ mod tests;
 
 use std::{pin::pin, sync::Arc, time::Duration};
 
-use controller_plan::machines::Outcome;
+use controller_plan::machines::CallOutcome;
 use tokio::{
     task::{JoinError, JoinSet},
     time::{Instant, sleep, sleep_until, timeout},
@@ -208,10 +208,10 @@ impl Control {
         }
 
         let outcome = match result {
-            Ok(id) => Outcome::Done(id),
-            Err(cloud::Error::Uncertain(_)) => Outcome::Uncertain,
-            Err(cloud::Error::NoCapacity(_)) => Outcome::NoCapacity,
-            Err(_) => Outcome::Refused,
+            Ok(id) => CallOutcome::Done(id),
+            Err(cloud::Error::Uncertain(_)) => CallOutcome::Uncertain,
+            Err(cloud::Error::NoCapacity(_)) => CallOutcome::NoCapacity,
+            Err(_) => CallOutcome::Refused,
         };
 
         let Some(shared) = self.groups.get(&group) else { return };

@@ -32,7 +32,7 @@ pub struct BridgeGroup<'a> {
 }
 
 /// The result of [`BridgeGroup::plan`].
-pub struct Outcome {
+pub struct BridgeGroupOutcome {
     /// The scaling decision. Its count is stored even if the group runs fewer pods, so that it gets them back later.
     pub decision: Decision,
     /// The rules that the plan follows.
@@ -43,7 +43,7 @@ pub struct Outcome {
 
 impl BridgeGroup<'_> {
     /// Plans one reconcile.
-    pub fn plan(&self, now: Timestamp) -> Outcome {
+    pub fn plan(&self, now: Timestamp) -> BridgeGroupOutcome {
         let counted = bridges::counts(self.bridges, now).counted();
         let mut decision = self.decide(counted, now);
         let options = decision.options;
@@ -68,7 +68,7 @@ impl BridgeGroup<'_> {
             plan.waiting.extend(self.allowance.describe().map(str::to_owned));
         }
 
-        Outcome { decision, rules, plan }
+        BridgeGroupOutcome { decision, rules, plan }
     }
 
     fn decide(&self, counted: i32, now: Timestamp) -> Decision {

@@ -36,7 +36,7 @@ pub struct Autoscaling {
 
 /// Result of a shard autoscaling decision.
 #[derive(Clone, Debug, PartialEq)]
-pub struct Outcome {
+pub struct ShardCountDecision {
     /// Desired number of shards that accept new conferences.
     pub desired: i32,
     /// Number of spares, limited by the maximum number of shards.
@@ -48,7 +48,7 @@ pub struct Outcome {
 }
 
 impl Autoscaling {
-    /// Decides the number of shards. `before` is the previous outcome. If there is no previous outcome, the decision
+    /// Decides the number of shards. `before` is the previous decision. If there is none, the decision
     /// starts from the current number of active shards.
     pub fn decide(
         &self,
@@ -56,7 +56,7 @@ impl Autoscaling {
         shards: &[Shard],
         samples: &mut Samples,
         now: Timestamp,
-    ) -> Outcome {
+    ) -> ShardCountDecision {
         let number = |pick: fn(&Shard) -> bool| {
             i32::try_from(shards.iter().filter(|shard| pick(shard)).count()).unwrap_or(i32::MAX)
         };
@@ -144,7 +144,7 @@ impl Autoscaling {
         };
 
         let spares = usize::try_from(self.spares.min(decision.options.max - desired)).unwrap_or_default();
-        Outcome { desired, spares, status, note }
+        ShardCountDecision { desired, spares, status, note }
     }
 
     #[allow(clippy::cast_precision_loss, reason = "participant counts are exact in f64")]

@@ -128,7 +128,7 @@ impl Progress {
 
 /// Result of evaluating a drain.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Outcome {
+pub struct DrainDecision {
     /// State to store. After a cancelled drain, it must be stored *before* the shard is announced as ready.
     pub memory: DrainState,
     /// Progress of the drain.
@@ -141,7 +141,7 @@ pub struct Outcome {
     pub closed: bool,
 }
 
-impl Outcome {
+impl DrainDecision {
     /// Returns `Down` if the drain requires that value in the shard's state label, or `None` if the drain does not
     /// override the label.
     pub fn state(&self) -> Option<ShardState> {
@@ -151,13 +151,13 @@ impl Outcome {
 
 /// Evaluates a shard's drain.
 #[must_use]
-pub fn evaluate(memory: DrainState, input: &DrainInput<'_>) -> Outcome {
+pub fn evaluate(memory: DrainState, input: &DrainInput<'_>) -> DrainDecision {
     if !input.wanted {
         let notes = match memory.started {
             Some(_) => vec![Note::normal("DrainCancelled", "The shard is needed again and accepts new conferences.")],
             None => Vec::new(),
         };
-        return Outcome {
+        return DrainDecision {
             memory: DrainState::default(),
             progress: Progress::Idle,
             deadline_at: None,
@@ -226,7 +226,7 @@ pub fn evaluate(memory: DrainState, input: &DrainInput<'_>) -> Outcome {
     // the event for the end of the drain is published again.
     over &= progress.is_over();
 
-    Outcome {
+    DrainDecision {
         memory: DrainState { started: Some(started), quiet_since, over },
         progress,
         deadline_at: Some(deadline_at),
@@ -238,8 +238,8 @@ pub fn evaluate(memory: DrainState, input: &DrainInput<'_>) -> Outcome {
 /// Returns the outcome for a paused shard, whose drain is suspended. The deadline is kept, but the quiet period
 /// restarts, because participants are not observed during the pause.
 #[must_use]
-pub fn hold(memory: DrainState, deadline: Duration) -> Outcome {
-    Outcome {
+pub fn hold(memory: DrainState, deadline: Duration) -> DrainDecision {
+    DrainDecision {
         memory: DrainState { quiet_since: None, ..memory },
         progress: Progress::Idle,
         deadline_at: memory.started.map(|started| deadline_at(started, deadline)),

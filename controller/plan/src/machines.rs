@@ -39,7 +39,7 @@ pub use self::{
     inventory::Event,
     launch::Limit,
     membership::Membership,
-    observed::{List, Listed, Observed, Outcome, Power},
+    observed::{CallOutcome, List, Listed, Observed, Power},
     sidecar::Identity,
     state::{GroupState, Origin, Reason},
     status::{Machine, Phase, Snapshot},

@@ -90,7 +90,7 @@ pub struct Recorder {
     /// Whether the pod reports the outcome of its session.
     pub reports_outcome: bool,
     /// Outcome of the session, once the pod has reported it.
-    pub outcome: Option<outcome::Outcome>,
+    pub outcome: Option<outcome::SessionOutcome>,
     /// Time at which the recorder first reported the status `Expired`, which means that it has finished its recording.
     pub expired_since: Option<Timestamp>,
     /// End of the recorder's scale-down protection.

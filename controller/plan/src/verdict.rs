@@ -24,7 +24,7 @@ pub struct ProxyView {
 
 /// Whether the proxies send new rooms to a shard.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Verdict {
+pub enum ShardVerdict {
     /// Every proxy that has responded does, or will once the shards with a stricter login drain.
     Accepted,
     /// That is not known, or the shard is only slow, new or not in service. The text gives the reason.
@@ -68,17 +68,17 @@ impl ProxyViews {
 
     /// Returns the verdict on a shard. The proxies must agree to accept it, and also to refuse it.
     #[must_use]
-    pub fn verdict(&self, shard: &str) -> Verdict {
+    pub fn verdict(&self, shard: &str) -> ShardVerdict {
         if let Some(why) = self.silence() {
-            return Verdict::Unconfirmed(why);
+            return ShardVerdict::Unconfirmed(why);
         }
 
         let verdicts: Vec<_> = self.views.iter().map(|view| view.verdict(shard)).collect();
-        let is_refused_by_all = verdicts.iter().all(|verdict| matches!(verdict, Verdict::Refused(_)));
+        let is_refused_by_all = verdicts.iter().all(|verdict| matches!(verdict, ShardVerdict::Refused(_)));
 
-        match verdicts.into_iter().find(|verdict| *verdict != Verdict::Accepted) {
-            None => Verdict::Accepted,
-            Some(Verdict::Refused(why)) if !is_refused_by_all => Verdict::Unconfirmed(why),
+        match verdicts.into_iter().find(|verdict| *verdict != ShardVerdict::Accepted) {
+            None => ShardVerdict::Accepted,
+            Some(ShardVerdict::Refused(why)) if !is_refused_by_all => ShardVerdict::Unconfirmed(why),
             Some(verdict) => verdict,
         }
     }
@@ -121,14 +121,16 @@ fn describe(FindingView { subjects, cause, .. }: &FindingView) -> String {
 }
 
 impl ProxyView {
-    fn verdict(&self, name: &str) -> Verdict {
+    fn verdict(&self, name: &str) -> ShardVerdict {
         // An entry that discovery does not list may be that of an earlier shard with this name.
         let Some(shard) = self.shards.iter().find(|shard| shard.name == name && shard.present != Some(false)) else {
-            return Verdict::Unconfirmed("a proxy has not discovered it".to_owned());
+            return ShardVerdict::Unconfirmed("a proxy has not discovered it".to_owned());
         };
 
         if shard.operator.is_some() || shard.weight == Some(0) {
-            return Verdict::Refused(format!("an operator has withdrawn it; see 'ctl ready {name}' and 'ctl weight'"));
+            return ShardVerdict::Refused(format!(
+                "an operator has withdrawn it; see 'ctl ready {name}' and 'ctl weight'"
+            ));
         }
 
         // A fault that all shards share may be a fault of the check, and the proxies then route as usual.
@@ -139,10 +141,10 @@ impl ProxyView {
                 .partition(|result| **result == Some(MeetingCheck::Pending));
 
             if !different.is_empty() {
-                return Verdict::Refused(fault.clone());
+                return ShardVerdict::Refused(fault.clone());
             }
             if !pending.is_empty() {
-                return Verdict::Unconfirmed(fault.clone());
+                return ShardVerdict::Unconfirmed(fault.clone());
             }
         }
 
@@ -152,13 +154,15 @@ impl ProxyView {
             && shard.meeting_check == Some(MeetingCheck::Passed);
 
         match shard.state {
-            ShardState::Draining if awaits_old_shards => Verdict::Accepted,
-            ShardState::Down if shard.discovery != ShardState::Down => Verdict::Refused(shard.why.clone()),
-            ShardState::Down | ShardState::Draining | ShardState::Unknown(_) => Verdict::Unconfirmed(shard.why.clone()),
-            ShardState::Ready if shard.meeting_check == Some(MeetingCheck::Pending) => {
-                Verdict::Unconfirmed("the meeting check has no result yet".to_owned())
+            ShardState::Draining if awaits_old_shards => ShardVerdict::Accepted,
+            ShardState::Down if shard.discovery != ShardState::Down => ShardVerdict::Refused(shard.why.clone()),
+            ShardState::Down | ShardState::Draining | ShardState::Unknown(_) => {
+                ShardVerdict::Unconfirmed(shard.why.clone())
             }
-            ShardState::Ready => Verdict::Accepted,
+            ShardState::Ready if shard.meeting_check == Some(MeetingCheck::Pending) => {
+                ShardVerdict::Unconfirmed("the meeting check has no result yet".to_owned())
+            }
+            ShardState::Ready => ShardVerdict::Accepted,
         }
     }
 }
@@ -184,9 +188,9 @@ mod tests {
 
     fn kind(responses: impl IntoIterator<Item = Result<ProxyView, String>>) -> &'static str {
         match ProxyViews::from_iter(responses).verdict("a") {
-            Verdict::Accepted => "accepted",
-            Verdict::Unconfirmed(_) => "unconfirmed",
-            Verdict::Refused(_) => "refused",
+            ShardVerdict::Accepted => "accepted",
+            ShardVerdict::Unconfirmed(_) => "unconfirmed",
+            ShardVerdict::Refused(_) => "refused",
         }
     }
 

@@ -99,7 +99,7 @@ impl Response {
 }
 
 /// A provider's interpretation of an unsuccessful response other than 429.
-pub(super) enum Outcome {
+pub(super) enum ResponseClass {
     Success,
     /// A failure that is not retried. The function builds the `Error` from a message.
     Failure(fn(String) -> Error),
@@ -107,7 +107,7 @@ pub(super) enum Outcome {
     Transient,
 }
 
-impl Outcome {
+impl ResponseClass {
     /// Interprets a response by its status alone.
     pub(super) fn of(response: &Response) -> Self {
         match response.status.as_u16() {
@@ -165,7 +165,11 @@ impl Api {
     ///
     /// After a temporary failure, the request is retried only if it is idempotent or the connection could not be
     /// established.
-    pub(super) async fn send(&self, request: &Request, interpret: fn(&Response) -> Outcome) -> Result<Response, Error> {
+    pub(super) async fn send(
+        &self,
+        request: &Request,
+        interpret: fn(&Response) -> ResponseClass,
+    ) -> Result<Response, Error> {
         let mut uncertain = None;
         let mut attempt = 0;
         loop {
@@ -173,9 +177,9 @@ impl Api {
             let (error, transient) = match self.attempt(request).await {
                 Ok(response) if response.status.is_success() => return Ok(response),
                 Ok(response) => match interpret(&response) {
-                    Outcome::Success => return Ok(response),
-                    Outcome::Failure(error) => (error(self.context(request, &response.describe())), false),
-                    Outcome::Transient => (Error::Uncertain(self.context(request, &response.describe())), true),
+                    ResponseClass::Success => return Ok(response),
+                    ResponseClass::Failure(error) => (error(self.context(request, &response.describe())), false),
+                    ResponseClass::Transient => (Error::Uncertain(self.context(request, &response.describe())), true),
                 },
                 Err(error @ Error::RateLimited { .. }) => (error, false),
                 Err(error) => (error, true),

@@ -13,7 +13,7 @@ use serde::Deserialize;
 use serde_json::Value;
 use tokio::process::Command;
 
-use self::process::{Failure, Tail};
+use self::process::{ProcessError, Tail};
 use super::{
     input::{self, excerpt},
     provider::{Capabilities, Cloud, Error, Launch, Machine, Power, Scope, Target},
@@ -203,14 +203,14 @@ impl Custom {
     async fn run(&self, script: &Path, mut command: Command, limit: usize) -> Result<Tail, Error> {
         command.env(OWNER_VARIABLE, &self.owner);
         let script = script.display();
-        let output = process::run(command, self.timeout, limit).await.map_err(|failure| match failure {
-            Failure::Start(error) if error.kind() == std::io::ErrorKind::NotFound => Error::NotDone(format!(
+        let output = process::run(command, self.timeout, limit).await.map_err(|error| match error {
+            ProcessError::Start(error) if error.kind() == std::io::ErrorKind::NotFound => Error::NotDone(format!(
                 "cannot start {script}: the file or the interpreter in its first line does not exist, or that line \
                  ends with CRLF"
             )),
-            Failure::Start(error) => Error::NotDone(format!("cannot start {script}: {error}")),
-            Failure::Wait(error) => Error::Uncertain(format!("cannot wait for {script}: {error}")),
-            Failure::Timeout => Error::Uncertain(format!("{script} was killed after {:?}", self.timeout)),
+            ProcessError::Start(error) => Error::NotDone(format!("cannot start {script}: {error}")),
+            ProcessError::Wait(error) => Error::Uncertain(format!("cannot wait for {script}: {error}")),
+            ProcessError::Timeout => Error::Uncertain(format!("{script} was killed after {:?}", self.timeout)),
         })?;
 
         if output.status.success() {

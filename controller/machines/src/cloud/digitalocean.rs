@@ -10,7 +10,7 @@ use serde::Deserialize;
 use serde_json::{Map, Value};
 
 use super::{
-    api::{self, Api, Credentials, MAX_PAGES, Outcome, PAGE_SIZE, Request, Response},
+    api::{self, Api, Credentials, MAX_PAGES, PAGE_SIZE, Request, Response, ResponseClass},
     input::{self, SetupError},
     provider::{Capabilities, Cloud, Error, Launch, Machine, Power, Scope, Target},
 };
@@ -170,7 +170,7 @@ impl DigitalOcean {
 
         for number in 1..=MAX_PAGES {
             let request = Request::get(format!("/v2/droplets?per_page={PAGE_SIZE}&page={number}"));
-            let page: Page = (self.api.send(&request, Outcome::of).await?.json())
+            let page: Page = (self.api.send(&request, ResponseClass::of).await?.json())
                 .map_err(|error| Error::NotDone(self.api.context(&request, &error)))?;
 
             let total = page.meta["total"].as_u64();
@@ -254,7 +254,7 @@ impl Cloud for DigitalOcean {
         fields.insert("name".to_owned(), launch.name.clone().into());
 
         let request = Request::post("/v2/droplets".to_owned(), &fields.into());
-        let created: Created = (self.api.send(&request, Outcome::of).await?.json())
+        let created: Created = (self.api.send(&request, ResponseClass::of).await?.json())
             .map_err(|error| Error::Uncertain(self.api.context(&request, &error)))?;
 
         let mut untagged = self.untagged.lock();
@@ -284,8 +284,8 @@ impl Cloud for DigitalOcean {
         let id: u64 = id.parse().map_err(|_| Error::NotDone(format!("{id:?} is not the ID of a droplet")))?;
 
         let interpret = |response: &Response| match response.status {
-            StatusCode::NOT_FOUND => Outcome::Success,
-            _ => Outcome::of(response),
+            StatusCode::NOT_FOUND => ResponseClass::Success,
+            _ => ResponseClass::of(response),
         };
         self.api.send(&Request::delete(format!("/v2/droplets/{id}")), interpret).await.map(drop)
     }

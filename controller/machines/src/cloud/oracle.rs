@@ -16,7 +16,7 @@ use tokio::sync::OnceCell;
 
 use self::signer::Signer;
 use super::{
-    api::{self, Api, MAX_PAGES, Outcome, PAGE_SIZE, Request, Response},
+    api::{self, Api, MAX_PAGES, PAGE_SIZE, Request, Response, ResponseClass},
     input::{self, SetupError},
     provider::{Capabilities, Cloud, Error, Launch, Machine, Power, Scope, Target},
 };
@@ -85,15 +85,15 @@ fn check_region(region: &str) -> Result<(), String> {
 }
 
 /// Interprets an unsuccessful response like the retry strategy of Oracle's SDK.
-fn interpret(response: &Response) -> Outcome {
+fn interpret(response: &Response) -> ResponseClass {
     match (response.status, response.error_field("code").as_deref()) {
-        (StatusCode::CONFLICT, Some("IncorrectState" | "LockConflict")) => Outcome::Transient,
+        (StatusCode::CONFLICT, Some("IncorrectState" | "LockConflict")) => ResponseClass::Transient,
         // Any other conflict can mean that an earlier launch has used the same retry token, so a machine may exist.
-        (StatusCode::CONFLICT, _) => Outcome::Failure(Error::Uncertain),
+        (StatusCode::CONFLICT, _) => ResponseClass::Failure(Error::Uncertain),
         _ if response.error_field("message").is_some_and(|message| message.contains("Out of host capacity")) => {
-            Outcome::Failure(Error::NoCapacity)
+            ResponseClass::Failure(Error::NoCapacity)
         }
-        _ => Outcome::of(response),
+        _ => ResponseClass::of(response),
     }
 }
 

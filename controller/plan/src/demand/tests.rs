@@ -33,7 +33,7 @@ fn first_change(configure: impl FnOnce(&mut GroupModel), shards: &[(Phase, Optio
         ..Shard::default()
     };
     let shards: Vec<_> = shards.iter().enumerate().map(shard).collect();
-    let (mut samples, mut last) = (Samples::default(), None::<Outcome>);
+    let (mut samples, mut last) = (Samples::default(), None::<ShardCountDecision>);
     (0..30).find_map(|minute| {
         let before = last.as_ref().map(|last| (last.desired, &last.status));
         let next = model.decide(before, &shards, &mut samples, Timestamp::from_second(60 * minute).unwrap());

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use jiff::Timestamp;
 
-use super::{DrainInput, DrainState, Outcome, Progress, proxy_views};
+use super::{DrainDecision, DrainInput, DrainState, Progress, proxy_views};
 use crate::{Note, count, elapsed};
 
 /// Time that the proxies have to move the remaining rooms, from the first request.
@@ -21,9 +21,9 @@ const MIN_EVACUATION_RATE: u64 = 20;
 #[must_use]
 pub fn evacuation_since(
     requested: Option<Timestamp>,
-    overdue: &Outcome,
+    overdue: &DrainDecision,
     input: &DrainInput<'_>,
-) -> Option<(u64, Outcome)> {
+) -> Option<(u64, DrainDecision)> {
     let is_overdue = matches!(overdue.progress, Progress::Overdue(_));
     let has_timed_out = requested.is_some_and(|requested| elapsed(requested, input.now) >= EVACUATION_TIMEOUT);
     if !is_overdue || has_timed_out || !may_have_rooms_to_move(input) {
@@ -32,7 +32,7 @@ pub fn evacuation_since(
 
     let tunnels = proxy_views(input).map(|shard| shard.tunnels).max().unwrap_or(0);
     let remaining = if tunnels > 0 { count(tunnels, "participant") } else { "its rooms".to_owned() };
-    let outcome = Outcome {
+    let outcome = DrainDecision {
         memory: DrainState { over: false, ..overdue.memory },
         progress: Progress::Waiting(format!("{remaining} to move to other shards")),
         notes: vec![Note::warning(

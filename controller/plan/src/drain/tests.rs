@@ -27,12 +27,12 @@ fn draining_input(reports: Option<&Reports>, seconds: i64) -> DrainInput<'_> {
     DrainInput { wanted: true, told, announced: true, deadline: HOUR, reports, now: at(seconds) }
 }
 
-fn evaluate_at(state: DrainState, reports: &Reports, seconds: i64) -> Outcome {
+fn evaluate_at(state: DrainState, reports: &Reports, seconds: i64) -> DrainDecision {
     evaluate(state, &draining_input(Some(reports), seconds))
 }
 
 #[track_caller]
-fn assert_waiting(outcome: &Outcome, expected: &str) {
+fn assert_waiting(outcome: &DrainDecision, expected: &str) {
     match &outcome.progress {
         Progress::Waiting(why) => assert!(why.contains(expected), "{why:?} does not mention {expected:?}"),
         other => panic!("expected to wait for {expected:?}, got {other:?}"),
@@ -70,7 +70,7 @@ fn shard_with_idle_pins_is_marked_down_before_it_is_drained() {
     let pinned = |states: [ShardState; 2]| reports(Ok(0), states.map(|state| proxy(state, 2, 0)).into());
     let draining = pinned([ShardState::Draining; 2]);
     let state = evaluate_at(DrainState::default(), &draining, 0).memory;
-    let result = |outcome: Outcome| (outcome.state(), outcome.progress.is_over());
+    let result = |outcome: DrainDecision| (outcome.state(), outcome.progress.is_over());
     assert_eq!(result(evaluate_at(state, &draining, 29)), (None, false), "a room may be starting");
     assert_eq!(result(evaluate_at(state, &draining, 30)), (Some(ShardState::Down), false));
 

@@ -6,7 +6,7 @@ use jiff::Timestamp;
 
 use super::{
     input::Input,
-    observed::{Call, List, MAX_SIDECARS, Observed, Outcome},
+    observed::{Call, CallOutcome, List, MAX_SIDECARS, Observed},
     sidecar::Sidecar,
     state::{GroupState, Origin, Reason, Record, Unlisted},
     status::{Machine, Snapshot},
@@ -148,10 +148,10 @@ fn note_doubts(input: &Input<'_>, state: &mut GroupState, observed: &Observed) {
 fn apply_calls(state: &mut GroupState, observed: &Observed, events: &mut Vec<Event>) {
     for (name, call) in &observed.launches {
         match call {
-            Call::Finished(Outcome::Refused, _) => drop(state.launches.remove(name)),
+            Call::Finished(CallOutcome::Refused, _) => drop(state.launches.remove(name)),
             // If another launch has already returned this ID, the script probably prints the same text every time.
             // Merging its machines into one record would cause launches without end, so the launch stays pending.
-            Call::Finished(Outcome::Done(id), at)
+            Call::Finished(CallOutcome::Done(id), at)
                 if state.machines.get(id).is_none_or(|known| known.origin != Origin::Launched) =>
             {
                 events.extend(complete_launch(state, name, id, Origin::Launched, *at));
@@ -161,7 +161,7 @@ fn apply_calls(state: &mut GroupState, observed: &Observed, events: &mut Vec<Eve
     }
 
     for (id, call) in &observed.deletions {
-        if let (Call::Finished(Outcome::Done(_), at), Some(record)) = (call, state.machines.get_mut(id)) {
+        if let (Call::Finished(CallOutcome::Done(_), at), Some(record)) = (call, state.machines.get_mut(id)) {
             record.deleted = Some(*at);
         }
     }

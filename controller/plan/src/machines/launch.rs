@@ -6,7 +6,7 @@ use common::backoff::Backoff;
 
 use super::{
     input::Input,
-    observed::{Call, Observed, Outcome},
+    observed::{Call, CallOutcome, Observed},
     state::{GroupState, MAX_FAILED_STARTS, Origin},
     status::{Machine, Phase, Snapshot},
 };
@@ -149,7 +149,7 @@ pub(super) fn repeats(input: &Input<'_>, snapshot: &Snapshot<'_>) -> Vec<String>
 
     let due = snapshot.state.launches.iter().filter(|(name, launch)| {
         let is_unknown = match snapshot.observed.launches.get(*name) {
-            Some(Call::Finished(Outcome::Uncertain, at)) => elapsed(*at, input.now) >= REPEAT_DELAY,
+            Some(Call::Finished(CallOutcome::Uncertain, at)) => elapsed(*at, input.now) >= REPEAT_DELAY,
             Some(_) => false,
             None => true,
         };

@@ -50,7 +50,7 @@ pub struct List {
 
 /// Result of a call to the provider.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Outcome {
+pub enum CallOutcome {
     /// The call succeeded for the machine with this ID.
     Done(String),
     /// The call certainly changed nothing.
@@ -71,7 +71,7 @@ pub(super) enum Call {
         /// number form one round, so their failures count only once.
         round: u32,
     },
-    Finished(Outcome, Timestamp),
+    Finished(CallOutcome, Timestamp),
 }
 
 /// In-memory state of a group.
@@ -251,19 +251,22 @@ impl Observed {
     }
 
     /// Records the result of a launch call.
-    pub fn launch_finished(&mut self, name: &str, outcome: Outcome, now: Timestamp) {
+    pub fn launch_finished(&mut self, name: &str, outcome: CallOutcome, now: Timestamp) {
         let Some(call) = self.launches.get_mut(name) else { return };
         let Call::Running { repeated, round } = *call else { return };
 
         self.failed_calls = match outcome {
-            Outcome::Done(_) => (0, now),
+            CallOutcome::Done(_) => (0, now),
             _ => (self.failed_calls.0.max(round.saturating_add(1)), now),
         };
-        self.lacks_capacity = outcome == Outcome::NoCapacity;
-        let outcome = if self.lacks_capacity { Outcome::Refused } else { outcome };
+        self.lacks_capacity = outcome == CallOutcome::NoCapacity;
+        let outcome = if self.lacks_capacity { CallOutcome::Refused } else { outcome };
 
         // If a repeated call is refused, the first call may still have created a machine, so the result stays unknown.
-        *call = Call::Finished(if repeated && outcome == Outcome::Refused { Outcome::Uncertain } else { outcome }, now);
+        *call = Call::Finished(
+            if repeated && outcome == CallOutcome::Refused { CallOutcome::Uncertain } else { outcome },
+            now,
+        );
     }
 
     /// Records the start of a delete call.
@@ -272,7 +275,7 @@ impl Observed {
     }
 
     /// Records the result of a delete call.
-    pub fn deletion_finished(&mut self, id: &str, outcome: Outcome, now: Timestamp) {
+    pub fn deletion_finished(&mut self, id: &str, outcome: CallOutcome, now: Timestamp) {
         if let Some(call) = self.deletions.get_mut(id) {
             *call = Call::Finished(outcome, now);
         }
@@ -282,7 +285,9 @@ impl Observed {
     pub(super) fn deletion_is_failing(&self, id: &str) -> bool {
         matches!(
             self.deletions.get(id),
-            Some(Call::Finished(Outcome::Refused | Outcome::Uncertain, _) | Call::Running { repeated: true, .. })
+            Some(
+                Call::Finished(CallOutcome::Refused | CallOutcome::Uncertain, _) | Call::Running { repeated: true, .. }
+            )
         )
     }
 

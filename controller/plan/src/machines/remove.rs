@@ -6,7 +6,7 @@ use jiff::Timestamp;
 
 use super::{
     input::Input,
-    observed::{Call, Observed, Outcome, Power},
+    observed::{Call, CallOutcome, Observed, Power},
     state::Reason,
     status::{Machine, Snapshot},
 };
@@ -149,7 +149,9 @@ fn is_empty(machine: &Machine<'_>) -> bool {
 fn is_call_due(machine: &Machine<'_>, observed: &Observed, now: Timestamp) -> bool {
     match (observed.deletions.get(machine.id), machine.record.deleted) {
         (Some(Call::Running { .. }), _) => false,
-        (Some(Call::Finished(Outcome::Refused | Outcome::Uncertain, at)), _) => elapsed(*at, now) >= DELETE_RETRY_DELAY,
+        (Some(Call::Finished(CallOutcome::Refused | CallOutcome::Uncertain, at)), _) => {
+            elapsed(*at, now) >= DELETE_RETRY_DELAY
+        }
         (_, deleted) => deleted.is_none_or(|at| elapsed(at, now) >= DELETE_TIMEOUT),
     }
 }

@@ -17,7 +17,7 @@ use testkit::simulation::{Counts, run_seeds_with_default};
 
 use self::cloud::{Cloud, Faults};
 use super::{
-    Event, GroupState, Input, Membership, Observed, Outcome, Plan, Provider, Reason, Snapshot, Timeouts, plan,
+    CallOutcome, Event, GroupState, Input, Membership, Observed, Plan, Provider, Reason, Snapshot, Timeouts, plan,
 };
 use crate::scaling::{Basis, GroupModel, testing::bridges};
 
@@ -42,7 +42,7 @@ enum Call {
 struct Process {
     observed: Observed,
     /// Results that arrive in the next minute.
-    responses: Vec<(Call, Outcome)>,
+    responses: Vec<(Call, CallOutcome)>,
     next_list: i64,
     list_failed: bool,
 }
@@ -318,7 +318,7 @@ impl World {
             process.observed.launch_started(name, repeated);
             let outcome = self.cloud.launch(&mut self.rng, self.minute, name, self.faults)?;
             self.counts.add("repeated", repeated.into());
-            self.counts.add("uncertain", (outcome == Outcome::Uncertain).into());
+            self.counts.add("uncertain", (outcome == CallOutcome::Uncertain).into());
             process.responses.push((Call::Launch(name.clone()), outcome));
         }
         for id in &plan.delete {

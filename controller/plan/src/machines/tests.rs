@@ -38,7 +38,7 @@ struct Group {
     /// shut down.
     sidecars: BTreeMap<String, (Report, bool)>,
     /// Result of all launches and deletions, instead of success.
-    outcome: Option<Outcome>,
+    outcome: Option<CallOutcome>,
     /// Minute of each launch.
     launches: Vec<i64>,
     /// Minute at which each machine was deleted.
@@ -176,12 +176,12 @@ impl Group {
             self.launches.push(self.minute);
             self.state.begin_launch(&name, self.image, None, now);
             self.observed.launch_started(&name, false);
-            self.observed.launch_finished(&name, self.outcome.clone().unwrap_or(Outcome::Done(id.clone())), now);
+            self.observed.launch_finished(&name, self.outcome.clone().unwrap_or(CallOutcome::Done(id.clone())), now);
             self.cloud.insert(id, Listed { name, ours: true, power: Power::Running });
         }
         for id in plan.delete {
             self.observed.deletion_started(&id);
-            self.observed.deletion_finished(&id, self.outcome.clone().unwrap_or(Outcome::Done(id.clone())), now);
+            self.observed.deletion_finished(&id, self.outcome.clone().unwrap_or(CallOutcome::Done(id.clone())), now);
             self.cloud.remove(&id);
             self.sidecars.remove(&id);
             self.deleted.insert(id, self.minute);
@@ -344,7 +344,7 @@ fn machine_whose_sidecar_reports_another_id_is_not_deleted() {
 #[test]
 fn script_that_prints_no_id_launches_each_machine_once() {
     let mut group = Group::new(SCRIPT, 3);
-    group.outcome = Some(Outcome::Done("done".to_owned()));
+    group.outcome = Some(CallOutcome::Done("done".to_owned()));
     group.run(4);
     group.sidecars.extend(["a", "b", "c"].map(|id| (id.to_owned(), (bridge(0), false))));
     group.run(60);

@@ -8,7 +8,7 @@ use crate::Note;
 
 /// Outcome of a recorder's session.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Outcome {
+pub struct SessionOutcome {
     /// What became of the recording.
     pub result: SessionResult,
     /// The error that ended the session, or an empty string.
@@ -32,7 +32,7 @@ pub enum SessionResult {
     Ended,
 }
 
-impl Outcome {
+impl SessionOutcome {
     /// Returns the event that reports the outcome for the recorder `name`.
     #[must_use]
     pub fn event(&self, name: &str) -> Option<Note> {

@@ -16,7 +16,7 @@ pub enum Empty {
 
 /// Result of the load-based rule.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Verdict {
+pub enum LoadDecision {
     /// Scale up to the given count.
     Up(i32),
     /// Scale down to the given count.
@@ -40,12 +40,12 @@ pub fn verdict(
     values: &[Option<f64>],
     inhibit_down: bool,
     empty: Empty,
-) -> Verdict {
+) -> LoadDecision {
     if count == 0 {
-        return Verdict::Nobody;
+        return LoadDecision::Nobody;
     }
     if desired != count {
-        return Verdict::Wait;
+        return LoadDecision::Wait;
     }
 
     let all = |number: u32, crosses_threshold: &dyn Fn(Option<f64>) -> bool| {
@@ -67,16 +67,16 @@ pub fn verdict(
     let up = options.up_quantity > 0;
     let needs_more = |value: Option<f64>| (count < options.max && value.is_some_and(too_few)) || count < options.min;
     if up && all(options.up_periods, &needs_more) {
-        return Verdict::Up(desired.saturating_add(options.up_quantity).min(options.max));
+        return LoadDecision::Up(desired.saturating_add(options.up_quantity).min(options.max));
     }
 
     let down = options.down_quantity > 0 && !inhibit_down;
     let needs_fewer = |value: Option<f64>| count > options.min && value.is_some_and(too_many);
     if down && all(options.down_periods, &needs_fewer) {
-        return Verdict::Down(desired.saturating_sub(options.down_quantity).max(options.min));
+        return LoadDecision::Down(desired.saturating_sub(options.down_quantity).max(options.min));
     }
 
-    Verdict::Stay
+    LoadDecision::Stay
 }
 
 #[cfg(test)]
@@ -85,7 +85,7 @@ mod tests {
     use crate::scaling::testing::bridges;
 
     /// Returns the verdict for a group with 2 of at most 5 instances.
-    fn verdict_for(values: &[Option<f64>], empty: Empty) -> Verdict {
+    fn verdict_for(values: &[Option<f64>], empty: Empty) -> LoadDecision {
         let options = Options { min: 1, max: 5, down_periods: 3, ..bridges().options };
         verdict(&options, Basis::Stress, 2, 2, values, false, empty)
     }
@@ -93,20 +93,20 @@ mod tests {
     #[test]
     fn empty_periods_cause_scale_down_only_when_treated_as_zero() {
         let outage = [None, None, None];
-        assert_eq!(verdict_for(&outage, Empty::Unknown), Verdict::Stay);
-        assert_eq!(verdict_for(&outage, Empty::Zero), Verdict::Down(1));
+        assert_eq!(verdict_for(&outage, Empty::Unknown), LoadDecision::Stay);
+        assert_eq!(verdict_for(&outage, Empty::Zero), LoadDecision::Down(1));
         let mixed = [Some(0.1), None, Some(0.1)];
-        assert_eq!(verdict_for(&mixed, Empty::Unknown), Verdict::Stay);
-        assert_eq!(verdict_for(&mixed, Empty::Zero), Verdict::Down(1));
+        assert_eq!(verdict_for(&mixed, Empty::Unknown), LoadDecision::Stay);
+        assert_eq!(verdict_for(&mixed, Empty::Zero), LoadDecision::Down(1));
     }
 
     #[test]
     fn too_few_periods_cause_no_scaling() {
-        assert_eq!(verdict_for(&[Some(0.9)], Empty::Unknown), Verdict::Stay);
-        assert_eq!(verdict_for(&[Some(0.1), Some(0.1)], Empty::Unknown), Verdict::Stay);
+        assert_eq!(verdict_for(&[Some(0.9)], Empty::Unknown), LoadDecision::Stay);
+        assert_eq!(verdict_for(&[Some(0.1), Some(0.1)], Empty::Unknown), LoadDecision::Stay);
         assert_eq!(
             verdict_for(&[Some(0.9), Some(0.9)], Empty::Unknown),
-            Verdict::Up(3),
+            LoadDecision::Up(3),
             "a scale-up needs two periods"
         );
     }

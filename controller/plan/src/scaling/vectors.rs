@@ -18,7 +18,7 @@ use serde::Deserialize;
 use super::{
     Basis, GroupModel, Options, Sample, ScaleCause, ScalingInput, ScalingState,
     decision::decide_unguarded,
-    load::{Empty, Verdict, verdict},
+    load::{Empty, LoadDecision, verdict},
     periods::periods,
     schedule::overlay,
     testing::bridges,
@@ -100,11 +100,11 @@ impl ReferenceScaler {
         }
         let (outcome, desired) =
             match verdict(options, basis, self.desired, count, values, vector.inhibit_scale_down, Empty::Zero) {
-                Verdict::Nobody => return "nobody",
-                Verdict::Wait => return "wait",
-                Verdict::Stay => return "stay",
-                Verdict::Up(desired) => ("up", desired),
-                Verdict::Down(desired) => ("down", desired),
+                LoadDecision::Nobody => return "nobody",
+                LoadDecision::Wait => return "wait",
+                LoadDecision::Stay => return "stay",
+                LoadDecision::Up(desired) => ("up", desired),
+                LoadDecision::Down(desired) => ("down", desired),
             };
         self.desired = desired;
         self.grace_until = Some(now + SignedDuration::try_from(Duration::from_secs(vector.grace)).unwrap());

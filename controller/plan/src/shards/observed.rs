@@ -8,7 +8,7 @@ use controller_api::{
 use jiff::Timestamp;
 
 use super::{Health, Shard, Wanted};
-use crate::{elapsed, recording::Recording, verdict::Verdict};
+use crate::{elapsed, recording::Recording, verdict::ShardVerdict};
 
 /// The `reason` of the condition `SignallingAvailable` when Prosody or Jicofo has failed on an unreachable node.
 pub const NODE_UNREACHABLE: &str = "NodeUnreachable";
@@ -112,21 +112,21 @@ impl Shard {
     }
 
     /// Corrects the health of a shard whose components work, by what the proxies do with it.
-    pub fn apply_verdict(&mut self, verdict: &Verdict) {
+    pub fn apply_verdict(&mut self, verdict: &ShardVerdict) {
         if !self.health.works() {
             return;
         }
 
         match verdict {
-            Verdict::Accepted if self.ready() => self.health = Health::Serving,
-            Verdict::Accepted => {}
-            Verdict::Unconfirmed(why) => {
+            ShardVerdict::Accepted if self.ready() => self.health = Health::Serving,
+            ShardVerdict::Accepted => {}
+            ShardVerdict::Unconfirmed(why) => {
                 self.health = Health::Working;
                 if self.ready() {
                     self.waiting_for = Some(format!("the proxies to send it rooms ({why})"));
                 }
             }
-            Verdict::Refused(why) => {
+            ShardVerdict::Refused(why) => {
                 self.health = Health::Failing;
                 self.is_refused = true;
                 self.waiting_for = Some(format!("the proxies to accept it ({why})"));

@@ -331,7 +331,7 @@ fn proxy_has_priority_over_a_new_shard_during_an_attempt_while_a_shard_works() {
 fn empty_shard_that_the_proxies_refuse_makes_room_for_its_replacement() {
     let mut shards = ["0,old", "1,old,40", "2,starts"].map(shard);
     shards[0].load = Some(Load { people: 0, conferences: 0 });
-    shards[0].apply_verdict(&crate::verdict::Verdict::Refused("it is evacuated".to_owned()));
+    shards[0].apply_verdict(&crate::verdict::ShardVerdict::Refused("it is evacuated".to_owned()));
     shards[2].lacks_capacity_for = Some(crate::capacity::SETTLING_TIME);
 
     let wanted = Wanted { shards: 2, ..Wanted::default() };

@@ -30,7 +30,7 @@ fn post() -> Request {
 }
 
 async fn send(api: &Api, request: Request) -> Result<(), Error> {
-    api.send(&request, Outcome::of).await.map(drop)
+    api.send(&request, ResponseClass::of).await.map(drop)
 }
 
 async fn skip(duration: Duration) {

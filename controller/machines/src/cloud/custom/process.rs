@@ -82,7 +82,7 @@ pub(super) struct Output {
     pub(super) stderr: Tail,
 }
 
-pub(super) enum Failure {
+pub(super) enum ProcessError {
     Start(io::Error),
     Wait(io::Error),
     Timeout,
@@ -114,9 +114,9 @@ impl Drop for ProcessGroup {
 /// if the future is dropped.
 ///
 /// If the program exits in time, processes that it started keep running, even if they hold its output open.
-pub(super) async fn run(mut command: Command, timeout: Duration, limit: usize) -> Result<Output, Failure> {
+pub(super) async fn run(mut command: Command, timeout: Duration, limit: usize) -> Result<Output, ProcessError> {
     command.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped()).process_group(0);
-    let mut child = command.spawn().map_err(Failure::Start)?;
+    let mut child = command.spawn().map_err(ProcessError::Start)?;
     let mut group = ProcessGroup(child.id().and_then(|id| Pid::from_raw(id.try_into().ok()?)));
 
     let mut stdout_pipe = child.stdout.take();
@@ -126,12 +126,12 @@ pub(super) async fn run(mut command: Command, timeout: Duration, limit: usize) -
 
     let exit = async {
         if let Ok(status) = tokio::time::timeout(timeout, child.wait()).await {
-            return status.map_err(Failure::Wait);
+            return status.map_err(ProcessError::Wait);
         }
 
         group.signal(Signal::TERM);
         let _ = tokio::time::timeout(TERMINATION_TIMEOUT, child.wait()).await;
-        Err(Failure::Timeout)
+        Err(ProcessError::Timeout)
     };
     let read = async {
         tokio::join!(stdout.read(stdout_pipe.as_mut()), stderr.read(stderr_pipe.as_mut()));

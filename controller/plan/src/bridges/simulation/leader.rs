@@ -8,7 +8,7 @@ use super::{
     world::{NIGHT, View, World, timestamp},
 };
 use crate::{
-    bridge_group::{BridgeGroup, Outcome},
+    bridge_group::{BridgeGroup, BridgeGroupOutcome},
     bridges::{Action, Bridge, BridgeDrainState, Plan, PodPhase, Port, State},
     capacity::Allowance,
     scaling::{Sample, ScaleCause},
@@ -129,7 +129,7 @@ impl World {
             is_draining: false,
             exceeds_quota: false,
         };
-        let Outcome { decision, rules, plan } = group.plan(now);
+        let BridgeGroupOutcome { decision, rules, plan } = group.plan(now);
         if decision.memory != self.scaling_state && self.fault_occurs("write_lost") {
             self.counts.add("failed writes", 1);
             return Ok(Plan::default());

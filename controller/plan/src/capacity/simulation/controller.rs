@@ -17,7 +17,7 @@ use crate::{
     report::{Busy, Report},
     scaling::{self, Basis, GroupModel, Measure, Options, Sample, Samples, ScalingInput, ScalingState, Step},
     shards::{self, NODE_UNREACHABLE, NewShard, Wanted},
-    verdict::Verdict,
+    verdict::ShardVerdict,
 };
 
 /// What the controller knows about a shard, apart from its resource.
@@ -121,7 +121,7 @@ impl Controller {
             observed.ordinal = Some(shard.ordinal);
             observed.differs = !observed.current;
             observed.load = cluster.has_signalling(shard.uid).then(|| people.load(shard.uid));
-            observed.apply_verdict(&Verdict::Accepted);
+            observed.apply_verdict(&ShardVerdict::Accepted);
             observed
         };
         let observed: Vec<_> = self.shards.iter().zip(&self.resources).map(observe).collect();

@@ -156,7 +156,7 @@ fn run(seed: u64, verbose: bool) -> Result<Counts, String> {
     let capacity = model.capacity.people;
     let week = week::conferences(&mut rng, capacity);
     let (mut shards, mut waiting, mut counts) = (SimShards::new(), Vec::new(), Counts::default());
-    let (mut samples, mut written, mut leader_returns_at) = (Samples::default(), None::<Outcome>, 0);
+    let (mut samples, mut written, mut leader_returns_at) = (Samples::default(), None::<ShardCountDecision>, 0);
     let (mut changes, mut deleted) = (Vec::new(), None);
     for (now, new) in week.iter().enumerate() {
         waiting.extend(new);

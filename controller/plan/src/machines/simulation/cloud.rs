@@ -9,7 +9,7 @@ use super::{
     DAY,
     machine::{Instance, Machine},
 };
-use crate::machines::{GroupState, Identity, List, Listed, Outcome, Power, Provider};
+use crate::machines::{CallOutcome, GroupState, Identity, List, Listed, Power, Provider};
 
 /// Maximum number of minutes for which a list shows an earlier state.
 const MAX_LAG: i64 = 3;
@@ -192,11 +192,11 @@ impl Cloud {
     }
 
     /// Returns whether a call takes effect, and its outcome if the response is not a success.
-    fn attempt(rng: &mut StdRng, faults: Faults) -> (bool, Option<Outcome>) {
+    fn attempt(rng: &mut StdRng, faults: Faults) -> (bool, Option<CallOutcome>) {
         match if faults.calls_fail { rng.random_range(0..5) } else { 4 } {
-            0 => (false, Some(Outcome::Refused)),
-            1 => (false, Some(Outcome::Uncertain)),
-            2 | 3 => (true, Some(Outcome::Uncertain)),
+            0 => (false, Some(CallOutcome::Refused)),
+            1 => (false, Some(CallOutcome::Uncertain)),
+            2 | 3 => (true, Some(CallOutcome::Uncertain)),
             _ => (true, None),
         }
     }
@@ -207,7 +207,7 @@ impl Cloud {
         minute: i64,
         name: &str,
         faults: Faults,
-    ) -> Result<Outcome, String> {
+    ) -> Result<CallOutcome, String> {
         let id = name.replace("name", "id");
         let (takes_effect, failure) = Self::attempt(rng, faults);
         if self.names.contains(name) && !self.provider.repeat_launch {
@@ -239,14 +239,14 @@ impl Cloud {
                 ..Machine::default()
             });
         }
-        Ok(failure.unwrap_or(Outcome::Done(id)))
+        Ok(failure.unwrap_or(CallOutcome::Done(id)))
     }
 
-    pub(super) fn delete(&mut self, rng: &mut StdRng, minute: i64, id: &str, faults: Faults) -> Outcome {
+    pub(super) fn delete(&mut self, rng: &mut StdRng, minute: i64, id: &str, faults: Faults) -> CallOutcome {
         let (takes_effect, failure) = Self::attempt(rng, faults);
         for machine in self.machines.iter_mut().filter(|machine| takes_effect && machine.id == id) {
             machine.gone.get_or_insert(minute);
         }
-        failure.unwrap_or_else(|| Outcome::Done(id.to_owned()))
+        failure.unwrap_or_else(|| CallOutcome::Done(id.to_owned()))
     }
 }

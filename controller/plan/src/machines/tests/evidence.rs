@@ -87,7 +87,7 @@ fn successor_completes_the_deletion_of_a_machine_that_no_list_has_shown() {
 #[test]
 fn successor_reports_an_unlisted_machine_that_it_fails_to_delete() {
     let mut group = with_interrupted_deletion();
-    group.outcome = Some(Outcome::Refused);
+    group.outcome = Some(CallOutcome::Refused);
 
     let summary = group.run(5);
     assert_eq!(summary.unlisted, ["id-0"]);
@@ -108,7 +108,7 @@ fn successor_does_not_act_on_a_confirmation_that_reports_contradicted() {
 #[test]
 fn list_corrects_the_id_that_a_launch_script_printed() {
     let mut group = Group::new(CLOUD, 1);
-    group.outcome = Some(Outcome::Done("created".to_owned()));
+    group.outcome = Some(CallOutcome::Done("created".to_owned()));
     group.run(5);
     assert!(group.state.machines.keys().eq(["id-0"]));
 }
@@ -211,7 +211,7 @@ fn only_machine_is_replaced_if_it_hangs() {
 #[test]
 fn next_availability_domain_is_tried_without_a_delay() {
     let mut group = Group::new(SCRIPT, 1);
-    group.outcome = Some(Outcome::NoCapacity);
+    group.outcome = Some(CallOutcome::NoCapacity);
     group.run(15);
     assert_eq!(group.launches, [2, 3, 4, 5, 6, 7, 12, 13, 14]);
 }

@@ -33,7 +33,7 @@ fn recording_survives_a_failed_status_request() {
 #[test]
 fn script_that_always_fails_stops_at_the_maximum_until_a_reset() {
     let mut group = Group::new(SCRIPT, 1);
-    group.outcome = Some(Outcome::Uncertain);
+    group.outcome = Some(CallOutcome::Uncertain);
     assert_eq!(group.run(24 * 60).limit, Some(Limit::Maximum(6)));
     assert_eq!(group.launches.len(), 3 + 6);
     group.state.clear_failed_starts();
@@ -46,7 +46,7 @@ fn failing_deletion_is_reported_and_given_up_without_a_list() {
     let mut group = Group::new(Provider { delete: true, ..SCRIPT }, 1);
     group.run(3);
     group.sidecars.insert("id-0".to_owned(), (bridge(0), false));
-    group.outcome = Some(Outcome::Uncertain);
+    group.outcome = Some(CallOutcome::Uncertain);
     group.set_desired(0);
     assert_eq!(group.run(30).undeletable, ["id-0"]);
     group.run(60);
@@ -109,7 +109,7 @@ fn lists_from_before_the_end_of_a_slow_launch_do_not_remove_its_machine() {
     group.state.begin_launch("slow", "", None, time(0));
     group.observed.launch_started("slow", false);
     group.run(20);
-    group.observed.launch_finished("slow", Outcome::Done("a".to_owned()), time(group.minute));
+    group.observed.launch_finished("slow", CallOutcome::Done("a".to_owned()), time(group.minute));
     group.run(4);
     assert!(group.state.machines.contains_key("a") && group.launches.is_empty());
 }

@@ -118,8 +118,8 @@ fn expired_recorder_is_kept_until_it_reports_its_outcome() {
     assert_eq!(planned(1, 5, &[crashed, spare(1)]), ["-x-0 Expired"]);
 }
 
-fn stored() -> outcome::Outcome {
-    outcome::Outcome { result: outcome::SessionResult::Stored, cause: String::new() }
+fn stored() -> outcome::SessionOutcome {
+    outcome::SessionOutcome { result: outcome::SessionResult::Stored, cause: String::new() }
 }
 
 #[test]

@@ -3,7 +3,7 @@
 use super::DecisionBuilder;
 use crate::scaling::{
     Basis, ScaleCause, Step,
-    load::{Empty, Verdict, verdict},
+    load::{Empty, LoadDecision, verdict},
     periods::{Period, periods},
     proportional::{self, Target},
 };
@@ -88,27 +88,27 @@ impl DecisionBuilder<'_> {
             verdict(&options, input.model.basis, self.desired, input.count, &values, inhibited, Empty::Unknown)
         };
         match verdict_for(self.inhibited()) {
-            Verdict::Nobody => self.set_default_reason(|_| "there is no instance yet".to_owned()),
-            Verdict::Wait => {
+            LoadDecision::Nobody => self.set_default_reason(|_| "there is no instance yet".to_owned()),
+            LoadDecision::Wait => {
                 self.set_default_reason(|builder| {
                     format!("waiting for the instance count to reach {}", builder.desired)
                 });
             }
-            Verdict::Stay if values.contains(&None) => {
+            LoadDecision::Stay if values.contains(&None) => {
                 self.set_default_reason(|_| "a period has no reports: load is ignored".to_owned());
             }
-            Verdict::Stay if self.inhibited() && matches!(verdict_for(false), Verdict::Down(_)) => {
+            LoadDecision::Stay if self.inhibited() && matches!(verdict_for(false), LoadDecision::Down(_)) => {
                 self.set_default_reason(|_| "the scheduled period inhibits scale-down".to_owned());
             }
-            Verdict::Stay => self.set_default_reason(|_| "load is within its thresholds".to_owned()),
-            Verdict::Down(_) if self.too_few_reports(&found) => {
+            LoadDecision::Stay => self.set_default_reason(|_| "load is within its thresholds".to_owned()),
+            LoadDecision::Down(_) if self.too_few_reports(&found) => {
                 self.set_default_reason(|_| "fewer than half of the instances report: not scaling down".to_owned());
             }
-            Verdict::Up(to) => {
+            LoadDecision::Up(to) => {
                 self.cancel_ramp();
                 self.by_periods(ScaleCause::Up, to, &values, options.up_periods);
             }
-            Verdict::Down(to) => self.by_periods(ScaleCause::Down, to, &values, options.down_periods),
+            LoadDecision::Down(to) => self.by_periods(ScaleCause::Down, to, &values, options.down_periods),
         }
     }
 

@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 use super::world::{Node, Pods, Shard, Status, Template, World};
 use crate::{
     shards::{self, NODE_INTERRUPTED, NODE_UNREACHABLE},
-    verdict::Verdict,
+    verdict::ShardVerdict,
 };
 
 const NOW: &str = "2026-01-01T12:00:10Z";
@@ -49,9 +49,9 @@ fn read((ordinal, shard, desired, are_proxies_silent): (u8, Shard, Template, boo
     observed.has_outdated_login = observed.has_changed_login;
 
     observed.apply_verdict(&match shard.template {
-        _ if are_proxies_silent => Verdict::Unconfirmed(String::new()),
-        Template::Refused => Verdict::Refused(String::new()),
-        _ => Verdict::Accepted,
+        _ if are_proxies_silent => ShardVerdict::Unconfirmed(String::new()),
+        Template::Refused => ShardVerdict::Refused(String::new()),
+        _ => ShardVerdict::Accepted,
     });
     observed
 }
