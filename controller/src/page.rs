@@ -30,7 +30,7 @@ pub struct Source {
 }
 
 impl Source {
-    /// Creates a data source that provides only the leader election state until [`Self::know`] attaches the watch
+    /// Creates a data source that provides only the leader election state until [`Self::attach`] attaches the watch
     /// caches.
     #[must_use]
     pub fn new(leadership: Leadership) -> Self {
@@ -38,7 +38,7 @@ impl Source {
     }
 
     /// Attaches the watch caches. Only the first call has an effect.
-    pub(crate) fn know(&self, rest: Arc<Rest>) {
+    pub(crate) fn attach(&self, rest: Arc<Rest>) {
         let _ = self.rest.set(rest);
     }
 

@@ -281,7 +281,7 @@ pub struct JitsiSpec {
 
     /// Settings for reconciling this resource.
     #[serde(flatten)]
-    pub conduct: ReconcileSettings,
+    pub reconcile: ReconcileSettings,
 }
 
 /// Desired state of one shard: a signalling stack (web, Prosody, Jicofo) with its own bridges and recorders.
@@ -411,7 +411,7 @@ pub struct JitsiShardSpec {
 
     /// Settings for reconciling this resource.
     #[serde(flatten)]
-    pub conduct: ReconcileSettings,
+    pub reconcile: ReconcileSettings,
 }
 
 /// Settings that control how the controller reconciles a Jitsi or a JitsiShard.

@@ -129,7 +129,7 @@ impl MachineBackend {
     /// Applies the groups file. Groups that it does not list stay unchanged, as in jitsi-autoscaler.
     async fn reset_all(&self) -> Result<(), Refusal> {
         if self.groups.settings.groups_file.is_none() {
-            return Err(Refusal::Wrong("there is no groups file; set --groups".to_owned()));
+            return Err(Refusal::BadRequest("there is no groups file; set --groups".to_owned()));
         }
 
         let groups = self.groups.clone();

@@ -149,7 +149,7 @@ pub struct ShardModel {
     /// Name of the Secret with the XMPP passwords.
     pub secret: String,
     /// Whether the controller generates the Secret with the XMPP passwords.
-    pub secret_is_ours: bool,
+    pub owns_secret: bool,
     /// The TURN server: variable prefix (`TURN` or `TURNS`), host and port.
     pub turn: Option<(&'static str, String, i32)>,
     /// The shared secret of the TURN server.
@@ -355,7 +355,7 @@ impl JitsiModel {
             retire: false,
             groups: Vec::new(),
             reference_revisions: self.overlays.revisions.clone(),
-            conduct: ReconcileSettings {
+            reconcile: ReconcileSettings {
                 paused: self.paused,
                 suspend: false,
                 disable_graceful_upgrade: !self.graceful_upgrade,

@@ -80,7 +80,7 @@ impl BridgeGroup<'_> {
         let input = ScalingInput {
             model: self.model,
             step: self.step,
-            memory: self.state,
+            state: self.state,
             count: counted + refused,
             busy: bridges::counts(&pending, now).counted() + refused,
             samples: self.samples,

@@ -51,12 +51,12 @@ pub struct Plan {
     /// Pod counts before the actions are executed.
     pub counts: Counts,
     /// Current state of each bridge by pod name, for labels and status output.
-    pub stands: BTreeMap<String, State>,
+    pub states: BTreeMap<String, State>,
     /// Status messages that describe what the group is waiting for, most important first. The list is empty once the
     /// group has reached its desired state.
     pub waiting: Vec<String>,
     /// Ongoing conditions such as `RolloutBlocked`. Each is published as an event once, when it begins.
-    pub lasting: Vec<Note>,
+    pub ongoing_notes: Vec<Note>,
 }
 
 /// Counts the bridges by state. The scaling decision needs these counts before [`plan`] runs.
@@ -95,8 +95,8 @@ pub fn plan(rules: &Rules, bridges: &[Bridge], now: Timestamp) -> Plan {
     Plan {
         actions,
         counts,
-        stands: statuses.iter().map(|status| (status.bridge.name.clone(), status.state)).collect(),
+        states: statuses.iter().map(|status| (status.bridge.name.clone(), status.state)).collect(),
         waiting: messages::waiting(rules, &statuses, &choice, now),
-        lasting: choice.lasting,
+        ongoing_notes: choice.ongoing_notes,
     }
 }

@@ -24,7 +24,7 @@ const ATTEMPT_INTERVAL: Duration = Duration::from_secs(1800);
 /// Time that a pod waits before anything is removed for it. Terminating pods may free enough space.
 pub(crate) const SETTLING_TIME: Duration = Duration::from_secs(60);
 /// Time that a shard waits for a new node, or for an empty shard to make room, before a working shard gives up pods.
-const SHARD_PATIENCE: Duration = Duration::from_secs(240);
+const GIVE_WAY_DELAY: Duration = Duration::from_secs(240);
 /// The stress at which Jicofo considers a bridge overloaded.
 pub(crate) const OVERLOAD: f64 = 0.8;
 
@@ -124,7 +124,7 @@ impl Shortage {
 
         if of_shard.is_some() && staying().all(|shard| Health::of(shard, now) > Health::Unknown) {
             Self::Outage
-        } else if is_attempt_due(of_shard, SHARD_PATIENCE) {
+        } else if is_attempt_due(of_shard, GIVE_WAY_DELAY) {
             Self::Shard
         } else if is_attempt_due(of_bridges, SETTLING_TIME) {
             Self::Bridges
@@ -134,8 +134,8 @@ impl Shortage {
     }
 }
 
-pub(crate) fn is_attempt_due(waited: Option<Duration>, patience: Duration) -> bool {
-    let overdue = waited.and_then(|waited| waited.checked_sub(patience));
+pub(crate) fn is_attempt_due(waited: Option<Duration>, delay: Duration) -> bool {
+    let overdue = waited.and_then(|waited| waited.checked_sub(delay));
     overdue.is_some_and(|time| time.as_secs() % ATTEMPT_INTERVAL.as_secs() < ATTEMPT.as_secs())
 }
 

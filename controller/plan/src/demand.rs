@@ -48,8 +48,8 @@ pub struct ShardCountDecision {
 }
 
 impl Autoscaling {
-    /// Decides the number of shards. `before` is the previous decision. If there is none, the decision
-    /// starts from the current number of active shards.
+    /// Decides the number of shards. `before` is the previous decision. If there is none, the decision starts from the
+    /// current number of active shards.
     pub fn decide(
         &self,
         before: Option<(i32, &AutoscalingStatus)>,
@@ -73,16 +73,9 @@ impl Autoscaling {
         let mut spread = samples.list();
         spread.iter_mut().for_each(|sample| sample.value /= f64::from(serving_shards));
 
-        let memory = before.map(restore_state).unwrap_or_default();
-        let input = ScalingInput {
-            model: &self.rule,
-            step: Step::Fixed,
-            memory: &memory,
-            count,
-            busy: 0,
-            samples: &spread,
-            now,
-        };
+        let state = before.map(restore_state).unwrap_or_default();
+        let input =
+            ScalingInput { model: &self.rule, step: Step::Fixed, state: &state, count, busy: 0, samples: &spread, now };
         let mut decision = scaling::decide(&input);
 
         let scaled_up_at: Option<Timestamp> = before.and_then(|(_, status)| status.grown_at.as_ref()?.parse().ok());
@@ -105,7 +98,7 @@ impl Autoscaling {
                 .unwrap_or(available);
             let raises_count = more > 0 && count + more > decision.desired;
             if raises_count && number(Shard::active) >= count {
-                let model = GroupModel { word: Some((count + more, String::new())), ..self.rule.clone() };
+                let model = GroupModel { count_override: Some((count + more, String::new())), ..self.rule.clone() };
                 decision = scaling::decide(&ScalingInput { model: &model, ..input });
                 decision.why = format!("load burst with stress {stress:.3}");
             }
@@ -119,7 +112,7 @@ impl Autoscaling {
         });
 
         let mut stored = GroupStatus::default();
-        scaling::write_state(&decision.memory, &mut stored);
+        scaling::write_state(&decision.state, &mut stored);
         let GroupStatus { grace_until, period, period_options, base, edge, .. } = stored;
 
         let is_at_limit = decision.change.is_none() && desired == options.max && stress >= options.up_threshold;
@@ -164,7 +157,7 @@ impl Autoscaling {
 
         match decision.desired {
             _ if is_scheduled_min || is_scheduled_max => "schedule",
-            _ if decision.memory.base.is_some() || decision.memory.edge.is_some() => "schedule",
+            _ if decision.state.base.is_some() || decision.state.ramp.is_some() => "schedule",
             desired if desired == current.min => "minimum",
             desired if desired == current.max => "maximum",
             _ => "load",

@@ -52,7 +52,7 @@ pub struct ProxyReport {
     pub ready: bool,
     /// The proxy's response, or the error. `Ok(None)` means that the proxy does not know the shard, and so routes
     /// nothing to it.
-    pub answer: Result<Option<ProxyShard>, String>,
+    pub response: Result<Option<ProxyShard>, String>,
 }
 
 /// A shard as reported by a proxy (`GET /v1/shards`).
@@ -94,7 +94,7 @@ pub struct DrainInput<'a> {
     /// Whether the shard must drain, because its spec says so or it is being deleted.
     pub wanted: bool,
     /// State label of the shard's Service, read *before* the reports were requested.
-    pub told: Option<ShardState>,
+    pub published_state: Option<ShardState>,
     /// Whether the shard was ever announced to the proxies.
     pub announced: bool,
     /// Maximum duration of the drain.
@@ -130,7 +130,7 @@ impl Progress {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct DrainDecision {
     /// State to store. After a cancelled drain, it must be stored *before* the shard is announced as ready.
-    pub memory: DrainState,
+    pub drain_state: DrainState,
     /// Progress of the drain.
     pub progress: Progress,
     /// Time at which the drain ends at the latest.
@@ -151,14 +151,14 @@ impl DrainDecision {
 
 /// Evaluates a shard's drain.
 #[must_use]
-pub fn evaluate(memory: DrainState, input: &DrainInput<'_>) -> DrainDecision {
+pub fn evaluate(drain_state: DrainState, input: &DrainInput<'_>) -> DrainDecision {
     if !input.wanted {
-        let notes = match memory.started {
+        let notes = match drain_state.started {
             Some(_) => vec![Note::normal("DrainCancelled", "The shard is needed again and accepts new conferences.")],
             None => Vec::new(),
         };
         return DrainDecision {
-            memory: DrainState::default(),
+            drain_state: DrainState::default(),
             progress: Progress::Idle,
             deadline_at: None,
             notes,
@@ -167,7 +167,7 @@ pub fn evaluate(memory: DrainState, input: &DrainInput<'_>) -> DrainDecision {
     }
 
     let mut notes = Vec::new();
-    let started = memory.started.unwrap_or_else(|| {
+    let started = drain_state.started.unwrap_or_else(|| {
         notes.push(Note::normal(
             "Draining",
             format!(
@@ -181,19 +181,19 @@ pub fn evaluate(memory: DrainState, input: &DrainInput<'_>) -> DrainDecision {
 
     let mut quiet_since = None;
     let mut closed = false;
-    let progress = if !input.announced && input.told.is_none() {
+    let progress = if !input.announced && input.published_state.is_none() {
         // The shard was never announced to a proxy, so it never had participants.
         Progress::Drained
     } else {
         match obstacle(input) {
             None => {
-                let since = memory.quiet_since.filter(|since| *since <= input.now).unwrap_or(input.now);
+                let since = drain_state.quiet_since.filter(|since| *since <= input.now).unwrap_or(input.now);
                 quiet_since = Some(since);
                 let quiet = elapsed(since, input.now);
 
                 let pinned = idle_pins(input) > 0 && input.now < deadline_at;
                 let required = if pinned { IDLE_PIN_TIMEOUT } else { QUIET_PERIOD };
-                closed = quiet >= required && (pinned || input.told == Some(ShardState::Down));
+                closed = quiet >= required && (pinned || input.published_state == Some(ShardState::Down));
 
                 if quiet < required {
                     Progress::Waiting(format!("the shard to stay empty for {}", format_duration(required)))
@@ -208,7 +208,7 @@ pub fn evaluate(memory: DrainState, input: &DrainInput<'_>) -> DrainDecision {
         }
     };
 
-    let mut over = memory.over;
+    let mut over = drain_state.over;
     if !over && progress.is_over() {
         over = true;
         notes.push(match &progress {
@@ -227,7 +227,7 @@ pub fn evaluate(memory: DrainState, input: &DrainInput<'_>) -> DrainDecision {
     over &= progress.is_over();
 
     DrainDecision {
-        memory: DrainState { started: Some(started), quiet_since, over },
+        drain_state: DrainState { started: Some(started), quiet_since, over },
         progress,
         deadline_at: Some(deadline_at),
         notes,
@@ -238,11 +238,11 @@ pub fn evaluate(memory: DrainState, input: &DrainInput<'_>) -> DrainDecision {
 /// Returns the outcome for a paused shard, whose drain is suspended. The deadline is kept, but the quiet period
 /// restarts, because participants are not observed during the pause.
 #[must_use]
-pub fn hold(memory: DrainState, deadline: Duration) -> DrainDecision {
+pub fn hold(drain_state: DrainState, deadline: Duration) -> DrainDecision {
     DrainDecision {
-        memory: DrainState { quiet_since: None, ..memory },
+        drain_state: DrainState { quiet_since: None, ..drain_state },
         progress: Progress::Idle,
-        deadline_at: memory.started.map(|started| deadline_at(started, deadline)),
+        deadline_at: drain_state.started.map(|started| deadline_at(started, deadline)),
         notes: Vec::new(),
         closed: false,
     }
@@ -263,7 +263,7 @@ pub fn standing_by(input: &DrainInput<'_>, recordings: u64) -> Progress {
 /// Returns the shard as each responding proxy sees it.
 fn proxy_views<'a>(input: &DrainInput<'a>) -> impl Iterator<Item = &'a ProxyShard> + use<'a> {
     let proxies = input.reports.into_iter().flat_map(|reports| &reports.proxies);
-    proxies.filter_map(|proxy| proxy.answer.as_ref().ok()?.as_ref())
+    proxies.filter_map(|proxy| proxy.response.as_ref().ok()?.as_ref())
 }
 
 /// Number of rooms that are still pinned to a quiet shard.
@@ -272,7 +272,8 @@ fn idle_pins(input: &DrainInput<'_>) -> u64 {
 }
 
 fn is_down_everywhere(input: &DrainInput<'_>) -> bool {
-    input.told == Some(ShardState::Down) && proxy_views(input).all(|shard| shard.discovery == ShardState::Down)
+    input.published_state == Some(ShardState::Down)
+        && proxy_views(input).all(|shard| shard.discovery == ShardState::Down)
 }
 
 fn deadline_at(started: Timestamp, deadline: Duration) -> Timestamp {
@@ -289,7 +290,7 @@ struct Obstacle {
 
 /// Returns everything that keeps the shard from being quiet, or `None` if the shard is quiet.
 fn obstacle(input: &DrainInput<'_>) -> Option<Obstacle> {
-    if !matches!(input.told, Some(ShardState::Draining | ShardState::Down)) {
+    if !matches!(input.published_state, Some(ShardState::Draining | ShardState::Down)) {
         return Some(Obstacle {
             waiting: "its Service to be marked as draining".to_owned(),
             interrupted: "proxies that were not notified".to_owned(),
@@ -320,15 +321,15 @@ fn obstacle(input: &DrainInput<'_>) -> Option<Obstacle> {
     }
 
     let mut unresponsive = Vec::new();
-    let mut unaware = Vec::new();
+    let mut unacknowledged = Vec::new();
     let mut tunnels = 0;
     for proxy in &reports.proxies {
-        match &proxy.answer {
+        match &proxy.response {
             Err(why) if proxy.ready => unresponsive.push(format!("{} ({why})", proxy.pod)),
             Err(_) | Ok(None) => {}
             Ok(Some(shard)) => {
                 if shard.discovery == ShardState::Ready {
-                    unaware.push(proxy.pod.as_str());
+                    unacknowledged.push(proxy.pod.as_str());
                 }
                 // Each proxy reports the total over all replicas, so use the largest value.
                 tunnels = tunnels.max(shard.tunnels);
@@ -342,13 +343,13 @@ fn obstacle(input: &DrainInput<'_>) -> Option<Obstacle> {
         interrupted.push(format!("{} {noun} that did not respond", unresponsive.len()));
     }
 
-    let lacks_confirmation = reports.proxies_expected && !reports.proxies.iter().any(|proxy| proxy.answer.is_ok());
+    let lacks_confirmation = reports.proxies_expected && !reports.proxies.iter().any(|proxy| proxy.response.is_ok());
     if lacks_confirmation && unresponsive.is_empty() {
         waiting.push("a proxy to confirm that it no longer routes to the shard".to_owned());
         interrupted.push("no confirmation from any proxy".to_owned());
     }
-    if !unaware.is_empty() {
-        waiting.push(format!("proxies to acknowledge the drain: {}", unaware.join(", ")));
+    if !unacknowledged.is_empty() {
+        waiting.push(format!("proxies to acknowledge the drain: {}", unacknowledged.join(", ")));
     }
     if tunnels > 0 {
         waiting.push(format!("{} at the proxies to close", count(tunnels, "tunnel")));

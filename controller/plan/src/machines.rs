@@ -196,8 +196,8 @@ pub fn plan(input: &Input<'_>, state: &mut GroupState, observed: &mut Observed) 
     }
 
     // `keep_existing` stays set during a dry run, so that the first real run still keeps the machines that it finds.
-    state.keep_existing &= input.dry_run && state.scaling.heard == scaled.decision.memory.heard;
-    state.scaling = scaled.decision.memory;
+    state.keep_existing &= input.dry_run && state.scaling.applied_override == scaled.decision.state.applied_override;
+    state.scaling = scaled.decision.state;
     state.outdated_max = scaled.outdated_max;
 
     if !input.model.launch {

@@ -68,7 +68,7 @@ pub struct Recorder {
     /// Whether the pod is being deleted.
     pub deleting: bool,
     /// Whether the pod is being deleted with a grace period longer than [`SHORT_GRACE_SECS`].
-    pub lingers: bool,
+    pub has_long_grace: bool,
     /// Whether the pod was created from the current template.
     pub current: bool,
     /// Whether the node is gone, together with any recording on it.
@@ -82,7 +82,7 @@ pub struct Recorder {
     /// Latest report that any replica received, from the pod's annotation.
     pub report: Option<Report>,
     /// Response to the poll in this reconcile, or `None` if the poll failed or was not possible.
-    pub answer: Option<Report>,
+    pub response: Option<Report>,
     /// Time at which the recorder began to report being busy without a session.
     pub no_session_since: Option<Timestamp>,
     /// Time at which a finished recording in the pod began waiting to be uploaded or collected.
@@ -100,7 +100,7 @@ pub struct Recorder {
 impl Recorder {
     /// Returns whether the recorder was not in use when its node failed. Its last report may still be recent.
     fn is_lost_spare(&self) -> bool {
-        self.unreachable && self.answer.is_none() && self.label.is_none_or(|label| label == Busy::Idle)
+        self.unreachable && self.response.is_none() && self.label.is_none_or(|label| label == Busy::Idle)
     }
 
     /// Returns whether the pod may have a recording that is not stored yet.
@@ -185,7 +185,7 @@ impl DeleteReason {
     /// Returns whether the recorder must be polled again, and deleted only if it is still idle and its pod is
     /// unchanged.
     #[must_use]
-    pub fn careful(self) -> bool {
+    pub fn needs_idle_check(self) -> bool {
         matches!(self, Self::Surplus | Self::Outdated)
     }
 

@@ -112,7 +112,7 @@ pub struct GroupModel {
     pub protect_launches_until: Option<Timestamp>,
     /// An operator's override: the desired count, and an ID (the request time) that distinguishes this override from
     /// the previous one.
-    pub word: Option<(i32, String)>,
+    pub count_override: Option<(i32, String)>,
     /// Scaling options that apply at certain times.
     pub schedule: Option<controller_api::ScheduleSpec>,
 }
@@ -124,7 +124,7 @@ pub struct ScalingState {
     /// clamped to the bounds.
     pub desired: Option<i32>,
     /// ID of the last override that was applied.
-    pub heard: Option<String>,
+    pub applied_override: Option<String>,
     /// End of the grace period, during which load causes no change.
     pub grace_until: Option<Timestamp>,
     /// Name of the active scheduled period.
@@ -134,7 +134,7 @@ pub struct ScalingState {
     /// Desired count before the scheduled period changed it.
     pub base: Option<i32>,
     /// Starting count and start time of a gradual scale-down (ramp) at a period boundary.
-    pub edge: Option<(i32, Timestamp)>,
+    pub ramp: Option<(i32, Timestamp)>,
 }
 
 /// One measurement of one instance.
@@ -158,7 +158,7 @@ pub struct ScalingInput<'a> {
     /// The rule by which load changes the count.
     pub step: Step,
     /// State from the previous decision.
-    pub memory: &'a ScalingState,
+    pub state: &'a ScalingState,
     /// Number of starting or active instances, excluding those being removed.
     pub count: i32,
     /// Number of unavailable recorders: busy ones, and those that stopped responding. Starting recorders count as idle.
@@ -179,7 +179,7 @@ pub struct Decision {
     /// the desired count.
     pub options: Options,
     /// State to store for the next decision.
-    pub memory: ScalingState,
+    pub state: ScalingState,
     /// Human-readable reason, such as `stress 0.82 ≥ 0.8 for 2 periods`.
     pub why: String,
     /// The change of the desired count, if any, for the audit log.
@@ -211,7 +211,7 @@ pub enum ScaleCause {
     /// The schedule caused the change.
     Schedule,
     /// An operator's override.
-    Word,
+    Override,
     /// The minimum or maximum changed, and the previous count was outside the new bounds.
     Bounds,
 }

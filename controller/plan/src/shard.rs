@@ -62,7 +62,7 @@ impl ComponentHealth {
     /// a failed poll is ignored if Jicofo has never responded. In that case Jicofo may be working but unreachable from
     /// the controller.
     #[must_use]
-    pub fn heard(self, responded: bool, responded_before: bool, bridges: &Bridges) -> Self {
+    pub fn with_jicofo_poll(self, responded: bool, responded_before: bool, bridges: &Bridges) -> Self {
         Self { jicofo: responded || (self.jicofo && !responded_before), bridges: bridges.available(), ..self }
     }
 
@@ -172,9 +172,9 @@ impl Bridges {
 #[derive(Clone, Copy, Debug)]
 pub struct View {
     /// Availability of the components.
-    pub answers: ComponentHealth,
+    pub health: ComponentHealth,
     /// Current state label of the shard's Service.
-    pub told: Option<ShardState>,
+    pub published_state: Option<ShardState>,
     /// Time at which a component became unavailable, if an earlier reconcile observed the outage.
     pub silent_since: Option<Timestamp>,
     /// Whether Jicofo has conferences, or had conferences and has not yet reported that they ended.
@@ -204,7 +204,7 @@ pub struct View {
 impl View {
     /// Returns whether the shard has everything that it needs to accept conferences.
     pub fn is_up(&self) -> bool {
-        self.answers.all() && !self.awaits_visitor_nodes
+        self.health.all() && !self.awaits_visitor_nodes
     }
 
     /// Returns how long a component has been unavailable.
@@ -214,11 +214,11 @@ impl View {
 
     /// Returns how long a component may be unavailable before the shard is marked down, or `None` for no limit.
     fn outage_timeout(&self) -> Option<Duration> {
-        match (self.answers.is_cut(), self.occupied) {
+        match (self.health.is_cut(), self.occupied) {
             // A bridge that is shutting down may still carry calls. Marking the shard down would move its rooms and
             // drop those calls.
-            (true, true) if self.answers.jicofo && self.bridges_stopping => None,
-            (true, true) if self.answers.jicofo && self.bridges_run => Some(BRIDGE_AVOIDED_TIMEOUT),
+            (true, true) if self.health.jicofo && self.bridges_stopping => None,
+            (true, true) if self.health.jicofo && self.bridges_run => Some(BRIDGE_AVOIDED_TIMEOUT),
             (true, true) => Some(OCCUPIED_OUTAGE_TIMEOUT),
             (_, false) => Some(IDLE_OUTAGE_TIMEOUT),
             // Jicofo has conferences, so it is connected to Prosody. A pod probably appears not ready because a
@@ -230,7 +230,7 @@ impl View {
 
     /// Returns the requeue delay: the time after which the state can change without a new event.
     #[must_use]
-    pub fn look_again(&self) -> Duration {
+    pub fn requeue_delay(&self) -> Duration {
         let left = self
             .outage_timeout()
             .map_or(IDLE_OUTAGE_TIMEOUT, |outage_timeout| outage_timeout.saturating_sub(self.outage_duration()));
@@ -249,7 +249,7 @@ impl View {
 #[must_use]
 pub fn state(view: &View) -> Option<ShardState> {
     if view.paused {
-        return view.told;
+        return view.published_state;
     }
 
     let up = if view.draining || view.standby { ShardState::Draining } else { ShardState::Ready };
@@ -257,7 +257,7 @@ pub fn state(view: &View) -> Option<ShardState> {
         return Some(up);
     }
 
-    match view.told {
+    match view.published_state {
         None => view.draining.then_some(up),
         Some(ShardState::Down) => Some(ShardState::Down),
         // This is the only shard. Marking it down would give participants an error, even though the shard may recover.
@@ -283,7 +283,7 @@ pub fn phase(view: &View, progress: &Progress) -> Phase {
         Phase::Spare
     } else if view.is_up() {
         Phase::Ready
-    } else if view.told.is_some() {
+    } else if view.published_state.is_some() {
         Phase::Degraded
     } else if view.complete {
         Phase::Starting

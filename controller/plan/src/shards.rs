@@ -13,8 +13,8 @@
 //!    start at once, as long as the number of shards stays within twice the desired number plus one.
 //! 5. **Succession.** A new shard starts with the size of a shard that it replaces. While an upgrade is stuck, a missing
 //!    shard is [copied](successor) from an earlier one.
-//! 6. **Room.** If a new shard does not fit, an empty shard [makes room](room) while another serves. The new
-//!    shard itself makes room for a proxy. A changed [login] does not wait for room: one shard restarts with it.
+//! 6. **Capacity.** If a new shard does not fit, an empty shard [gives way](give_way) while another serves. The new
+//!    shard itself gives way to a proxy. A changed [login] does not wait for capacity: one shard restarts with it.
 //! 7. **Removal.** All other shards drain and are then deleted, the emptiest first. With autoscaling, surplus shards go
 //!    on [standby].
 //!
@@ -22,10 +22,10 @@
 //! of its plan, so a plan can be abandoned at any point.
 
 mod action;
+mod give_way;
 pub(super) mod input;
 mod login;
 mod observed;
-mod room;
 mod select;
 mod standby;
 mod successor;
@@ -42,7 +42,7 @@ pub(crate) use self::observed::{OVERLOADED, overloaded_for, true_for};
 use self::select::Selection;
 pub use self::{
     action::{Action, Plan},
-    input::{Health, Shard, Wanted},
+    input::{DesiredShards, Health, Shard},
     observed::{NODE_INTERRUPTED, NODE_UNREACHABLE},
     successor::NewShard,
 };
@@ -50,11 +50,11 @@ pub use self::{
 /// Plans the shards. New shards get the lowest ordinals that are neither in use nor `reserved`. `proxy_wait` is the time
 /// for which a proxy has not fitted into the cluster.
 #[must_use]
-pub fn plan(wanted: Wanted, shards: &[Shard], reserved: &BTreeSet<u32>, proxy_wait: Option<Duration>) -> Plan {
-    let selection = Selection::new(wanted, shards, proxy_wait);
+pub fn plan(desired: DesiredShards, shards: &[Shard], reserved: &BTreeSet<u32>, proxy_wait: Option<Duration>) -> Plan {
+    let selection = Selection::new(desired, shards, proxy_wait);
     let mut plan = Plan::default();
 
-    for shard in shards.iter().filter(|shard| !shard.is_leaving() && shard.differs && shard.is_updatable(wanted)) {
+    for shard in shards.iter().filter(|shard| !shard.is_leaving() && shard.differs && shard.is_updatable(desired)) {
         plan.actions.push(Action::Update(shard.name.clone()));
     }
     for shard in selection.kept().filter(|shard| !shard.active()) {
@@ -62,27 +62,27 @@ pub fn plan(wanted: Wanted, shards: &[Shard], reserved: &BTreeSet<u32>, proxy_wa
         plan.add_event("ShardTakenBack", format!("Shard {} is needed again.", shard.name));
     }
 
-    plan.new_shards = create(&mut plan, wanted, shards, &selection, reserved);
-    announce_replacement(&mut plan, wanted, shards, &selection);
-    remove(&mut plan, wanted, &selection.surplus);
+    plan.new_shards = create(&mut plan, desired, shards, &selection, reserved);
+    announce_replacement(&mut plan, desired, shards, &selection);
+    remove(&mut plan, desired, &selection.surplus);
     login::restart(&mut plan, &selection);
-    room::remove(&mut plan, &selection);
-    standby::release(&mut plan, wanted, shards.iter().filter(|shard| !selection.keeps(shard)));
+    give_way::remove(&mut plan, &selection);
+    standby::release(&mut plan, desired, shards.iter().filter(|shard| !selection.keeps(shard)));
     delete(&mut plan, shards, &selection);
 
-    plan.waiting_for = waiting::describe(wanted, shards, &selection);
+    plan.waiting_for = waiting::describe(desired, shards, &selection);
     plan
 }
 
 fn create(
     plan: &mut Plan,
-    wanted: Wanted,
+    desired: DesiredShards,
     shards: &[Shard],
     selection: &Selection<'_>,
     reserved: &BTreeSet<u32>,
 ) -> BTreeMap<u32, NewShard> {
     let is_free = |ordinal: &u32| !reserved.contains(ordinal) && shards.iter().all(|one| one.ordinal != Some(*ordinal));
-    let new_shards = successor::new_shards(wanted, shards, &selection.to_copy, selection.to_create);
+    let new_shards = successor::new_shards(desired, shards, &selection.to_copy, selection.to_create);
     let new_shards: BTreeMap<_, _> = (0..).filter(is_free).zip(new_shards).collect();
 
     for (ordinal, new) in &new_shards {
@@ -98,8 +98,8 @@ fn create(
     new_shards
 }
 
-fn announce_replacement(plan: &mut Plan, wanted: Wanted, shards: &[Shard], selection: &Selection<'_>) {
-    let replaced: Vec<_> = shards.iter().filter(|shard| shard.active() && shard.needs_replacement(wanted)).collect();
+fn announce_replacement(plan: &mut Plan, desired: DesiredShards, shards: &[Shard], selection: &Selection<'_>) {
+    let replaced: Vec<_> = shards.iter().filter(|shard| shard.active() && shard.needs_replacement(desired)).collect();
     if selection.to_create == 0 || replaced.is_empty() {
         return;
     }
@@ -118,13 +118,13 @@ fn announce_replacement(plan: &mut Plan, wanted: Wanted, shards: &[Shard], selec
     plan.add_event("Replacing", format!("{cause}, so {} will be replaced{pace}.", waiting::names(replaced)));
 }
 
-fn remove(plan: &mut Plan, wanted: Wanted, surplus: &[&Shard]) {
+fn remove(plan: &mut Plan, desired: DesiredShards, surplus: &[&Shard]) {
     for shard in surplus.iter().rev() {
         let name = &shard.name;
 
-        if shard.needs_replacement(wanted) {
+        if shard.needs_replacement(desired) {
             plan.drain(name, "it is being replaced");
-        } else if wanted.spares.is_none() {
+        } else if desired.spares.is_none() {
             plan.drain(name, "there are more shards than desired");
         } else {
             plan.actions.push(Action::StandBy(name.clone()));

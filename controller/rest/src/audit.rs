@@ -84,12 +84,12 @@ pub enum Entry {
 impl Entry {
     /// Creates the entry for a change of the desired count.
     #[must_use]
-    pub fn scaled(change: &Change, count: i32, why: &str) -> Self {
+    pub fn from_count_change(change: &Change, count: i32, why: &str) -> Self {
         let by = match change.by {
             ScaleCause::Up => "up",
             ScaleCause::Down => "down",
             ScaleCause::Schedule => "schedule",
-            ScaleCause::Word => "word",
+            ScaleCause::Override => "word",
             ScaleCause::Bounds => "bounds",
         };
 

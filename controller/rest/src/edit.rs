@@ -38,7 +38,7 @@ fn duration_text(seconds: i32) -> TimeText {
 /// Overrides the desired count. The timestamp must differ from that of the previous override, or the new override would
 /// be ignored.
 fn override_desired(own: &mut GroupSpec, group: &ScalingGroup, count: i32, now: Timestamp) {
-    let before = group.model.word.as_ref().map(|(_, requested_at)| requested_at.as_str());
+    let before = group.model.count_override.as_ref().map(|(_, requested_at)| requested_at.as_str());
     let mut requested_at = format!("{now:.3}");
     if before == Some(requested_at.as_str()) {
         requested_at = format!("{:.3}", now + jiff::SignedDuration::from_millis(1));

@@ -114,7 +114,7 @@ impl ScalingGroup {
     /// Returns the desired count, including an override that the controller has not applied yet.
     pub fn desired(&self) -> i32 {
         let status = self.status.as_ref();
-        match &self.model.word {
+        match &self.model.count_override {
             Some((count, requested_at)) if status.and_then(|status| status.heard.as_ref()) != Some(requested_at) => {
                 *count
             }

@@ -75,7 +75,7 @@ async fn change(backend: &dyn Backend, name: &str, edit: Edit<'_>) -> JsonResult
 async fn upsert(State(backend): Api, Path(name): Name, body: Body) -> JsonResult {
     if body.0.get("name").and_then(Value::as_str) != Some(name.as_str()) {
         let why = "The request param group name must match group name in the body";
-        return Err(Refusal::Wrong(why.to_owned()));
+        return Err(Refusal::BadRequest(why.to_owned()));
     }
 
     backend.put(&name, &body.0).await?;
@@ -134,7 +134,7 @@ async fn instance_audit(State(backend): Api, Path(name): Name) -> JsonResult {
 }
 
 async fn reservations() -> Refusal {
-    Refusal::NotHere(
+    Refusal::NotImplemented(
         "reservations are for groups of type selenium-grid, which Roompin does not support; \
          request capacity with PUT /groups/:name/desired or a schedule",
     )

@@ -159,7 +159,7 @@ impl RestMetrics {
     }
 
     /// Counts a request from a sidecar.
-    pub fn heard(&self, route: &str, what: SidecarOutcome) {
+    pub fn count_sidecar_request(&self, route: &str, what: SidecarOutcome) {
         self.sidecar.with_label_values(&[route, what.as_str()]).inc();
         if let Some(names) = &self.autoscaler {
             names.stats.inc();
@@ -180,7 +180,7 @@ impl RestMetrics {
     }
 
     /// Counts a request to the key server.
-    pub(crate) fn asked_for_key(&self, result: &str) {
+    pub(crate) fn count_key_request(&self, result: &str) {
         self.keys.with_label_values(&[result]).inc();
     }
 

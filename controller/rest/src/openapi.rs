@@ -33,7 +33,7 @@ enum Success {
     /// Only a group of machines can be deleted. For pods, a valid request gets 400.
     Deleted,
     /// The route is not implemented and returns 501.
-    NotHere,
+    NotImplemented,
 }
 
 /// Entry of the route table.
@@ -80,11 +80,11 @@ routes! {
     post "/groups/{name}/actions/replace-instances" None, Saved, "Replace all machines gradually. Fails for pods.";
     post "/groups/actions/reset" None, Reset, "Revert the changes made through this API in all groups.";
     put "/groups/options/full-scaling" Some(bodies::full), Full, "Update all groups of one type in a region.";
-    get "/groups/{name}/reservations" None, NotHere, "Not implemented.";
-    post "/groups/{name}/reservations" None, NotHere, "Not implemented.";
-    get "/groups/{name}/reservations/{id}" None, NotHere, "Not implemented.";
-    put "/groups/{name}/reservations/{id}" None, NotHere, "Not implemented.";
-    delete "/groups/{name}/reservations/{id}" None, NotHere, "Not implemented.";
+    get "/groups/{name}/reservations" None, NotImplemented, "Not implemented.";
+    post "/groups/{name}/reservations" None, NotImplemented, "Not implemented.";
+    get "/groups/{name}/reservations/{id}" None, NotImplemented, "Not implemented.";
+    put "/groups/{name}/reservations/{id}" None, NotImplemented, "Not implemented.";
+    delete "/groups/{name}/reservations/{id}" None, NotImplemented, "Not implemented.";
 }
 
 /// Route summaries that replace those in `ROUTES` if the instances are machines: method, path and summary.
@@ -228,14 +228,14 @@ fn responses(route: &Route, platform: Platform, generator: &mut SchemaGenerator)
             "skippedGroups": {"type": "array", "items": {"type": "object", "required": ["name", "reason"]}},
         }}),
         Success::Deleted => json!({"type": "object"}),
-        Success::NotHere => Value::Bool(true),
+        Success::NotImplemented => Value::Bool(true),
     };
 
     let mut all = Map::new();
     let mut add = |code: &str, response: Value| all.insert(code.to_owned(), response);
     match route.success {
         Success::Deleted if platform == Platform::Pods => {}
-        Success::NotHere => {
+        Success::NotImplemented => {
             add("501", as_json("Not implemented.", error.clone()));
         }
         success => {
@@ -258,7 +258,7 @@ fn responses(route: &Route, platform: Platform, generator: &mut SchemaGenerator)
     if sidecar || route.path.ends_with("-instances") || platform == Platform::Machines {
         add("403", as_json("The action is disabled, or forbidden for this client.", error.clone()));
     }
-    if !sidecar && route.path.contains('{') && route.success != Success::NotHere {
+    if !sidecar && route.path.contains('{') && route.success != Success::NotImplemented {
         add("404", as_text("The group does not exist. The body gives the reason."));
     }
     if route.method != "get" && !sidecar && platform == Platform::Pods {

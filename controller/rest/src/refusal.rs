@@ -51,7 +51,7 @@ pub enum Refusal {
     Invalid(Vec<Problem>),
     /// The request is invalid, with a plain message instead of field errors (400).
     #[error("{0}")]
-    Wrong(String),
+    BadRequest(String),
     /// The action is disabled for the group (403).
     #[error("{0}")]
     Disabled(String),
@@ -66,7 +66,7 @@ pub enum Refusal {
     Owned(String),
     /// Roompin does not support the feature (501).
     #[error("{0}")]
-    NotHere(&'static str),
+    NotImplemented(&'static str),
     /// The API server or another dependency is temporarily unavailable (503).
     #[error("{0}")]
     Unavailable(String),
@@ -87,11 +87,11 @@ impl Refusal {
     pub fn status(&self) -> StatusCode {
         match self {
             Self::NotFound(_) => StatusCode::NOT_FOUND,
-            Self::Invalid(_) | Self::Wrong(_) => StatusCode::BAD_REQUEST,
+            Self::Invalid(_) | Self::BadRequest(_) => StatusCode::BAD_REQUEST,
             Self::Disabled(_) | Self::Forbidden(_) => StatusCode::FORBIDDEN,
             Self::Unauthorized(_) => StatusCode::UNAUTHORIZED,
             Self::Owned(_) => StatusCode::CONFLICT,
-            Self::NotHere(_) => StatusCode::NOT_IMPLEMENTED,
+            Self::NotImplemented(_) => StatusCode::NOT_IMPLEMENTED,
             Self::Unavailable(_) => StatusCode::SERVICE_UNAVAILABLE,
             Self::Failed(_) => StatusCode::INTERNAL_SERVER_ERROR,
         }
@@ -108,7 +108,7 @@ impl IntoResponse for Refusal {
                 (status, [(header::WWW_AUTHENTICATE, "Bearer")], "invalid token...").into_response()
             }
             Self::Invalid(errors) => (status, Json(json!({ "errors": errors }))).into_response(),
-            Self::Wrong(why) => (status, Json(json!({ "errors": [why] }))).into_response(),
+            Self::BadRequest(why) => (status, Json(json!({ "errors": [why] }))).into_response(),
             Self::Failed(why) => {
                 tracing::warn!(why, "REST request failed");
                 (status, Json(json!({ "save": false, "error": why }))).into_response()
@@ -120,7 +120,7 @@ impl IntoResponse for Refusal {
             Self::Disabled(why) | Self::Forbidden(why) | Self::Owned(why) => {
                 (status, Json(json!({ "save": false, "error": why }))).into_response()
             }
-            Self::NotHere(why) => (status, Json(json!({ "save": false, "error": why }))).into_response(),
+            Self::NotImplemented(why) => (status, Json(json!({ "save": false, "error": why }))).into_response(),
         }
     }
 }

@@ -64,9 +64,11 @@ async fn deliver(
     let message = message.map_err(Refusal::invalid)?;
 
     let metrics = backend.metrics();
-    let reply =
-        backend.sidecar(&message, caller).await.inspect_err(|_| metrics.heard(route, SidecarOutcome::Refused))?;
-    metrics.heard(route, reply.outcome);
+    let reply = backend
+        .sidecar(&message, caller)
+        .await
+        .inspect_err(|_| metrics.count_sidecar_request(route, SidecarOutcome::Refused))?;
+    metrics.count_sidecar_request(route, reply.outcome);
 
     if let SidecarMessage::Report(report) = &message
         && reply.reconfigured

@@ -152,7 +152,7 @@ fn audit_entries(plan: &Plan, desired: i32) -> Vec<Entry> {
     ];
     entries.retain(|entry| !entry.instances().is_empty());
 
-    plan.change.iter().map(|change| Entry::scaled(change, count, &plan.summary.why)).chain(entries).collect()
+    plan.change.iter().map(|change| Entry::from_count_change(change, count, &plan.summary.why)).chain(entries).collect()
 }
 
 impl Step {

@@ -29,7 +29,7 @@ fn group_in_the_autoscaler_format_is_loaded() {
     assert_eq!((definition.cloud(), definition.region()), ("custom", "FRA1"));
     assert_eq!(definition.compartment_id(&defaults), "ocid1.a");
     let (model, findings) = definition.resolve(&defaults);
-    assert_eq!((model.options.min, model.options.max, definition.initial_count, model.word), (1, 5, 3, None));
+    assert_eq!((model.options.min, model.options.max, definition.initial_count, model.count_override), (1, 5, 3, None));
     assert_eq!((model.autoscale, model.launch, model.reconfigure), (true, false, false), "a missing flag is false");
     assert_eq!(findings.warnings[0].path, "scalingOptions.scaleDownThreshold");
     assert_eq!(serde_json::from_value::<Definition>(json!(definition)).unwrap(), definition);

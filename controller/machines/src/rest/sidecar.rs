@@ -169,7 +169,7 @@ fn record(
     }
 
     if let Some(report) = report {
-        known.state = SidecarState { name: known.state.name.clone(), ..report.said(&known.state) };
+        known.state = SidecarState { name: known.state.name.clone(), ..report.sidecar_state(&known.state) };
         group.observed.record_report(id, report.stats.clone(), known.state.shutdown_status, now);
         if let Some(membership) = report.membership {
             group.observed.record_membership(id, membership, now);

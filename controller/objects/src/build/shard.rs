@@ -56,7 +56,7 @@ pub fn shard(input: ShardInput<'_>) -> ShardObjects {
         }
     }
 
-    objects.secret = model.secret_is_ours.then(|| secrets::shard(model, secrets));
+    objects.secret = model.owns_secret.then(|| secrets::shard(model, secrets));
     objects.policies = policy::for_shard(&shard, in_use);
     for (descriptor, wiring) in shard.enabled() {
         objects.monitors.extend(pod_monitor(model, Target::in_shard(model, descriptor.component), wiring, kinds));
@@ -78,7 +78,7 @@ pub fn shared_env(model: &ShardModel) -> Variables {
 /// Jitsi get: Roompin's Prosody module (the shard module), and the placement rule.
 pub fn signalling_revision(model: &ShardModel) -> String {
     let mut neutral = ShardModel { name: "shard".to_owned(), jitsi: None, ..model.clone() };
-    if model.secret_is_ours {
+    if model.owns_secret {
         neutral.secret = format!("{}-secrets", neutral.name);
     }
 

@@ -29,7 +29,7 @@ pub(super) fn with_placeholder_name(model: &ShardModel) -> ShardModel {
 pub(super) fn is_generated(shard: &ShardModel, name: &str) -> bool {
     let has_passwords =
         name == shard.secret || shard.turn_server.as_ref().is_some_and(|turn| turn.credentials.name == name);
-    name.starts_with(PLACEHOLDER) || (shard.secret_is_ours && has_passwords)
+    name.starts_with(PLACEHOLDER) || (shard.owns_secret && has_passwords)
 }
 
 /// Calls `visit` with each pod template of a shard, before the overlays are merged in.

@@ -15,7 +15,7 @@ pub struct Existing {
     /// Keys of each Secret that exists.
     pub secrets: BTreeMap<String, BTreeSet<String>>,
     /// For each Secret, the keys whose values contain characters that would break a configuration file.
-    pub unfit: BTreeMap<String, BTreeSet<String>>,
+    pub unsafe_keys: BTreeMap<String, BTreeSet<String>>,
     /// Keys of each ConfigMap that exists.
     pub config_maps: BTreeMap<String, BTreeSet<String>>,
     /// The variables in each Secret or ConfigMap from which Prosody loads its environment. Confidential values are
@@ -70,7 +70,7 @@ impl Existing {
         let keys = data.keys().cloned().collect();
         match dependency.kind {
             DependencyKind::Secret => {
-                self.unfit.entry(name()).or_default().extend(dependency.unfit(data));
+                self.unsafe_keys.entry(name()).or_default().extend(dependency.unsafe_keys(data));
                 self.secrets.insert(name(), keys)
             }
             DependencyKind::ConfigMap => self.config_maps.insert(name(), keys),
@@ -80,7 +80,7 @@ impl Existing {
 
 impl Dependency {
     /// Returns the required keys whose values contain a forbidden character. The values themselves are not retained.
-    pub(crate) fn unfit(&self, data: &BTreeMap<String, ByteString>) -> BTreeSet<String> {
+    pub(crate) fn unsafe_keys(&self, data: &BTreeMap<String, ByteString>) -> BTreeSet<String> {
         let breaks = |value: &ByteString| value.0.iter().any(|byte| self.breaking.as_bytes().contains(byte));
         self.keys.iter().filter(|key| data.get(*key).is_some_and(breaks)).cloned().collect()
     }
@@ -172,8 +172,12 @@ pub(crate) fn check(dependencies: &[Dependency], existing: &Existing, problems: 
             );
         }
 
-        let unusable =
-            existing.unfit.get(&dependency.name).into_iter().flatten().filter(|key| dependency.keys.contains(key));
+        let unusable = existing
+            .unsafe_keys
+            .get(&dependency.name)
+            .into_iter()
+            .flatten()
+            .filter(|key| dependency.keys.contains(key));
         let unusable: Vec<&str> = unusable.map(String::as_str).collect();
         if dependency.kind == DependencyKind::Secret && !unusable.is_empty() {
             problems.warn(

@@ -122,7 +122,7 @@ pub fn group(component: &GroupSettings<'_>, overrides: Option<&GroupSpec>, probl
         grace_until: overrides
             .and_then(|group| group.grace_period_until.as_deref())
             .and_then(|text| timestamp(text, component.kind, "gracePeriodUntil", problems)),
-        word: overrides
+        count_override: overrides
             .and_then(|group| group.desired.as_ref())
             .map(|desired| (desired.count, desired.said_at.clone())),
         schedule: schedule(pick!(scheduled_scaling), component, problems),

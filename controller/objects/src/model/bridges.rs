@@ -112,7 +112,7 @@ impl Default for BridgesModel {
             grace_until: None,
             protected: Duration::ZERO,
             protect_launches_until: None,
-            word: None,
+            count_override: None,
             schedule: None,
         };
 

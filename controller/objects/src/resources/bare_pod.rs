@@ -37,7 +37,7 @@ pub struct InstanceSettings {
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct BalancerAddress {
     /// IP addresses or host names from the Service's status.
-    pub said: Vec<String>,
+    pub ingress_hosts: Vec<String>,
     /// The resolved IP addresses.
     pub addresses: Vec<String>,
 }

@@ -48,7 +48,7 @@ pub fn jitsi(jitsi: &Jitsi, defaults: &Defaults, existing: Option<&Existing>) ->
         );
     }
 
-    let (paused, graceful_upgrade, drain_deadline) = shard::reconcile_settings(&spec.conduct, &mut problems);
+    let (paused, graceful_upgrade, drain_deadline) = shard::reconcile_settings(&spec.reconcile, &mut problems);
     let owner = Owner { kind: "Jitsi".to_owned(), name: name.clone(), uid: jitsi.uid().unwrap_or_default() };
     let namespace = jitsi.namespace().unwrap_or_else(|| "default".to_owned());
     account::check(spec, &namespace, defaults, &mut problems);
@@ -63,7 +63,7 @@ pub fn jitsi(jitsi: &Jitsi, defaults: &Defaults, existing: Option<&Existing>) ->
         },
         &mut problems,
     );
-    shard::node_settings(&spec.conduct, &mut sample, &mut problems);
+    shard::node_settings(&spec.reconcile, &mut sample, &mut problems);
 
     let regions = if spec.shard_regions.is_empty() {
         vec![spec.template.region.as_ref().map(ToString::to_string)]

@@ -66,8 +66,8 @@ pub fn shard(shard: &JitsiShard, defaults: &Defaults, existing: Option<&Existing
     model.drain = shard.spec.drain;
     model.retire = shard.spec.retire;
     (model.paused, model.graceful_upgrade, model.drain_deadline) =
-        reconcile_settings(&shard.spec.conduct, &mut problems);
-    node_settings(&shard.spec.conduct, &mut model, &mut problems);
+        reconcile_settings(&shard.spec.reconcile, &mut problems);
+    node_settings(&shard.spec.reconcile, &mut model, &mut problems);
 
     model.warnings = problems.finish()?;
     Ok(model)
@@ -151,7 +151,7 @@ pub(super) fn template(input: &SpecInput<'_>, identity: ShardIdentity, problems:
 
     let mut model = ShardModel {
         secret: spec.existing_secret.as_ref().map_or_else(|| format!("{}-secrets", identity.name), ToString::to_string),
-        secret_is_ours: spec.existing_secret.is_none(),
+        owns_secret: spec.existing_secret.is_none(),
         cluster_domain: input.defaults.cluster_domain.clone(),
         domain: spec.domain.to_string(),
         region: spec.region.as_ref().map_or_else(|| "default".to_owned(), ToString::to_string),

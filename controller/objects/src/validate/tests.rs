@@ -88,7 +88,7 @@ fn unusable_passwords_cause_a_warning_that_names_only_the_key() {
         let mut existing = Existing::default();
         for dependency in dependencies(&jitsi.spec.template) {
             existing.secrets.insert(dependency.name.clone(), keys.map(str::to_owned).into());
-            existing.unfit.entry(dependency.name.clone()).or_default().extend(dependency.unfit(&data));
+            existing.unsafe_keys.entry(dependency.name.clone()).or_default().extend(dependency.unsafe_keys(&data));
         }
         let found = super::jitsi(&jitsi, &Defaults::default(), Some(&existing)).unwrap().warnings;
         found.iter().map(ToString::to_string).collect::<Vec<_>>()

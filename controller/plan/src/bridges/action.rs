@@ -7,7 +7,7 @@ use crate::Note;
 
 /// A step of a [`Plan`](super::Plan).
 ///
-/// Actions are executed in order. If an action fails, or finds that the pod changed since it was read (`Remember` and
+/// Actions are executed in order. If an action fails, or finds that the pod changed since it was read (`StoreDrainState` and
 /// `Delete` compare `uid` and `resourceVersion`), the remaining actions for that bridge are left to the next reconcile.
 /// Actions for other bridges continue.
 #[derive(Clone, Debug, PartialEq)]
@@ -24,13 +24,13 @@ pub enum Action {
         protected_until: Option<Timestamp>,
     },
     /// Write the drain state to the pod's annotations. Precedes all other actions for this bridge.
-    Remember {
+    StoreDrainState {
         /// Name of the pod.
         name: String,
         /// UID of the pod.
         uid: String,
         /// The complete new drain state.
-        memory: BridgeDrainState,
+        drain_state: BridgeDrainState,
     },
     /// Enable drain mode on the bridge. Repeated until the bridge reports that it is draining.
     Drain {
@@ -77,7 +77,7 @@ impl Action {
     pub fn name(&self) -> Option<&str> {
         match self {
             Self::Create { name, .. }
-            | Self::Remember { name, .. }
+            | Self::StoreDrainState { name, .. }
             | Self::Drain { name }
             | Self::Undrain { name }
             | Self::Move { name }

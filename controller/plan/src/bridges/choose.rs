@@ -44,15 +44,16 @@ pub(super) struct GroupDecision {
     /// Status messages that describe what the group is waiting for.
     pub(super) waiting: Vec<String>,
     /// Ongoing conditions, to be published as events.
-    pub(super) lasting: Vec<Note>,
+    pub(super) ongoing_notes: Vec<Note>,
 }
 
 impl Rules {
     /// Returns whether the bridge stays for as long as it has participants, because only a scale-down removes it.
     pub(super) fn waits_for(&self, status: &BridgeStatus<'_>) -> bool {
         let bridge = status.bridge;
-        let is_only_surplus =
-            bridge.memory.reason.as_deref() == Some(reason::SCALE_DOWN) && !bridge.asked && !bridge.cordoned;
+        let is_only_surplus = bridge.drain_state.reason.as_deref() == Some(reason::SCALE_DOWN)
+            && !bridge.drain_requested
+            && !bridge.cordoned;
         let is_alive = status.fresh.is_some() || bridge.pod == PodPhase::Ready;
         let is_used = bridge.report.as_ref().is_some_and(|report| report.endpoints > Some(0));
 
@@ -81,7 +82,7 @@ pub(super) fn choose(rules: &Rules, statuses: &[BridgeStatus<'_>], counts: Count
         ready: counts.active,
         hold: false,
         waiting: Vec::new(),
-        lasting: Vec::new(),
+        ongoing_notes: Vec::new(),
     };
 
     let max = rules.max.max(0);
@@ -90,7 +91,7 @@ pub(super) fn choose(rules: &Rules, statuses: &[BridgeStatus<'_>], counts: Count
     let mut chooser = Chooser { rules, statuses, now, desired, free_slots, undrained: 0, choice };
 
     chooser.remove_requested();
-    chooser.cancel_withdrawn();
+    chooser.cancel_drains_no_longer_requested();
     if rules.launch {
         chooser.remove_unusable();
     }
@@ -140,16 +141,17 @@ impl<'a> Chooser<'a> {
     /// for the last bridge, because a draining bridge still gets conferences while no other bridge is available.
     fn remove_requested(&mut self) {
         for (index, status) in self.undecided().collect::<Vec<_>>() {
-            if status.bridge.asked && matches!(status.state, State::Starting | State::Active | State::Stuck) {
-                self.set_decision(index, self.removal(status, reason::ASKED));
+            if status.bridge.drain_requested && matches!(status.state, State::Starting | State::Active | State::Stuck) {
+                self.set_decision(index, self.removal(status, reason::REQUESTED));
             }
         }
     }
 
     /// Cancels the drains whose request has been withdrawn. A scale-down then removes the emptiest of the others.
-    fn cancel_withdrawn(&mut self) {
+    fn cancel_drains_no_longer_requested(&mut self) {
         for (index, status) in self.undecided().collect::<Vec<_>>() {
-            let is_withdrawn = status.bridge.memory.reason.as_deref() == Some(reason::ASKED) && !status.bridge.asked;
+            let is_withdrawn = status.bridge.drain_state.reason.as_deref() == Some(reason::REQUESTED)
+                && !status.bridge.drain_requested;
             let can_serve = status.bridge.pod == PodPhase::Ready && status.fits();
             if status.state == State::Draining && is_withdrawn && can_serve {
                 self.set_decision(index, BridgeDecision::Undrain);
@@ -192,11 +194,13 @@ impl<'a> Chooser<'a> {
         let mut draining: Vec<_> = self
             .undecided()
             .filter(|(_, status)| {
-                status.state == State::Draining && status.bridge.pod == PodPhase::Ready && !status.bridge.asked
+                status.state == State::Draining
+                    && status.bridge.pod == PodPhase::Ready
+                    && !status.bridge.drain_requested
             })
             .collect();
         // Cancel the drain of the busiest bridge first, because that drain would take longest.
-        draining.sort_by_key(|(_, status)| (Reverse(status.people().unwrap_or(0)), status.bridge.created));
+        draining.sort_by_key(|(_, status)| (Reverse(status.participants().unwrap_or(0)), status.bridge.created));
         for (index, _) in draining.iter().filter(|(_, status)| status.fits()) {
             if need > 0 {
                 self.set_decision(*index, BridgeDecision::Undrain);
@@ -210,7 +214,7 @@ impl<'a> Chooser<'a> {
         let mut shortfall = need - (target - self.desired);
         for (index, status) in draining.iter().filter(|(_, status)| !status.fits() && !status.bridge.cordoned) {
             let needs_outdated = shortfall > 0 && self.free_slots == 0;
-            let is_replaced_in_place = status.bridge.memory.reason.as_deref() == Some(reason::IN_PLACE);
+            let is_replaced_in_place = status.bridge.drain_state.reason.as_deref() == Some(reason::IN_PLACE);
             if needs_outdated && !is_replaced_in_place {
                 self.set_decision(*index, BridgeDecision::Undrain);
                 need -= 1;
@@ -253,15 +257,15 @@ impl<'a> Chooser<'a> {
         let mut victims: Vec<_> = self
             .undecided()
             .filter(|(_, status)| status.counted())
-            .filter(|(_, status)| status.bridge.memory.protected_until.is_none_or(|until| until <= self.now))
+            .filter(|(_, status)| status.bridge.drain_state.protected_until.is_none_or(|until| until <= self.now))
             .collect();
         victims.sort_by_key(|(_, status)| {
             (
                 !matches!(status.bridge.pod, PodPhase::Unschedulable(_)),
-                !status.nobody(),
+                !status.has_no_process(),
                 status.bridge.current,
                 !status.bridge.cordoned,
-                participants(status),
+                participants_key(status),
                 stress_key(status),
                 Reverse(status.bridge.created),
             )
@@ -274,7 +278,7 @@ impl<'a> Chooser<'a> {
 
             // Keep the last active bridge while it may have participants.
             let last = status.state == State::Active && self.choice.ready <= 1;
-            if last && (self.desired > 0 || status.people() != Some(0)) {
+            if last && (self.desired > 0 || status.participants() != Some(0)) {
                 continue;
             }
 
@@ -299,11 +303,11 @@ impl<'a> Chooser<'a> {
         }
 
         to_replace.sort_by_key(|(_, status)| {
-            let protected = status.bridge.memory.protected_until.is_some_and(|until| until > self.now);
+            let protected = status.bridge.drain_state.protected_until.is_some_and(|until| until > self.now);
             (
                 !status.bridge.cordoned,
                 protected,
-                participants(status),
+                participants_key(status),
                 stress_key(status),
                 Reverse(status.bridge.created),
             )
@@ -321,7 +325,7 @@ impl<'a> Chooser<'a> {
         let mut cordoned_left = 0;
         for (index, status) in to_replace {
             let spare = self.choice.ready > self.desired.max(1);
-            let empty = status.people() == Some(0);
+            let empty = status.participants() == Some(0);
             let why = if status.bridge.cordoned {
                 // The node is being drained, so its bridge must eventually stop getting new conferences. The last
                 // active bridge is not drained; it can be evicted once it is empty.
@@ -352,7 +356,7 @@ impl<'a> Chooser<'a> {
     fn in_place(&self) -> bool {
         self.statuses.iter().any(|status| {
             matches!(status.state, State::Draining | State::Stopping)
-                && status.bridge.memory.reason.as_deref() == Some(reason::IN_PLACE)
+                && status.bridge.drain_state.reason.as_deref() == Some(reason::IN_PLACE)
         })
     }
 
@@ -367,10 +371,12 @@ impl<'a> Chooser<'a> {
         let in_use = self
             .undecided()
             .filter(|(_, status)| {
-                status.state == State::Draining && status.bridge.pod == PodPhase::Ready && !status.bridge.asked
+                status.state == State::Draining
+                    && status.bridge.pod == PodPhase::Ready
+                    && !status.bridge.drain_requested
             })
-            .filter(|(_, status)| status.people().map_or(!expected_ready, |participants| participants > 0))
-            .max_by_key(|(_, status)| (status.people(), status.fits(), Reverse(status.bridge.created)));
+            .filter(|(_, status)| status.participants().map_or(!expected_ready, |participants| participants > 0))
+            .max_by_key(|(_, status)| (status.participants(), status.fits(), Reverse(status.bridge.created)));
 
         match in_use {
             Some((index, _)) if self.undrained == 0 => self.set_decision(index, BridgeDecision::Undrain),
@@ -388,14 +394,14 @@ impl<'a> Chooser<'a> {
         };
 
         if cordoned > 0 {
-            self.choice.lasting.push(Note::warning(
+            self.choice.ongoing_notes.push(Note::warning(
                 NODE_DRAIN_BLOCKED,
                 format!("cannot replace {cordoned} pod(s) on a cordoned node ({cause}); keeping the last active pod"),
             ));
         }
         if outdated > 0 {
             let consequence = if frees_capacity { "removing empty pods one at a time" } else { "keeping them" };
-            self.choice.lasting.push(Note::warning(
+            self.choice.ongoing_notes.push(Note::warning(
                 "RolloutBlocked",
                 format!("cannot replace {outdated} outdated pod(s) ({cause}); {consequence}"),
             ));
@@ -479,14 +485,14 @@ fn replacement_reason(status: &BridgeStatus<'_>) -> &'static str {
 }
 
 /// Sort key for the participant count. An unknown count sorts after all known ones.
-fn participants(status: &BridgeStatus<'_>) -> u64 {
-    if status.state == State::Starting && !status.served() { 0 } else { status.people().unwrap_or(u64::MAX) }
+fn participants_key(status: &BridgeStatus<'_>) -> u64 {
+    if status.state == State::Starting && !status.served() { 0 } else { status.participants().unwrap_or(u64::MAX) }
 }
 
 /// Sort key for bridges that report stress but no participant count. The bits of a non-negative float sort in the same
 /// order as its value.
 fn stress_key(status: &BridgeStatus<'_>) -> u64 {
-    let stress = status.fresh.filter(|_| status.people().is_none()).and_then(|report| report.stress);
+    let stress = status.fresh.filter(|_| status.participants().is_none()).and_then(|report| report.stress);
     stress.map_or(u64::MAX, |stress| stress.max(0.0).to_bits())
 }
 

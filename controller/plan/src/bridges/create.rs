@@ -17,7 +17,7 @@ const MAX_ATTEMPTS: u32 = 16;
 
 /// Returns whether the bridge exited without a shutdown request or deletion.
 fn exited_unexpectedly(status: &BridgeStatus<'_>) -> bool {
-    status.state == State::Ended && status.bridge.memory.shutdown_since.is_none() && !status.bridge.deleting
+    status.state == State::Ended && status.bridge.drain_state.shutdown_since.is_none() && !status.bridge.deleting
 }
 
 /// Returns the remaining backoff of a failed pod, during which it is not replaced.

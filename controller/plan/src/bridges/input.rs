@@ -18,7 +18,7 @@ pub mod reason {
     /// The bridge's node is cordoned.
     pub const CORDONED: &str = "NodeCordoned";
     /// An operator requested the drain with an annotation.
-    pub(crate) const ASKED: &str = "Asked";
+    pub(crate) const REQUESTED: &str = "Asked";
     /// The bridge has not been ready for a long time, and may have participants.
     pub(crate) const UNREADY: &str = "NotReady";
     /// The bridge's shutdown was requested outside of the controller.
@@ -62,9 +62,9 @@ pub struct Bridge {
     /// Media port on the node.
     pub port: Option<Port>,
     /// Drain state, from the pod's annotations.
-    pub memory: BridgeDrainState,
+    pub drain_state: BridgeDrainState,
     /// Whether an operator requested a drain with an annotation.
-    pub asked: bool,
+    pub drain_requested: bool,
     /// Latest report, regardless of age. This module decides whether it is recent enough to use.
     pub report: Option<Report>,
 }
@@ -94,8 +94,8 @@ pub enum PodPhase {
 pub enum Obstacle {
     /// Insufficient resources, or an unknown reason. The pod may fit once another pod is deleted.
     #[default]
-    Room,
-    /// The pod's host port is in use on some nodes. As with `Room`, the pod may fit once another pod is deleted.
+    Resources,
+    /// The pod's host port is in use on some nodes. As with `Resources`, the pod may fit once another pod is deleted.
     Port,
     /// The nodes' labels or taints exclude the pod, so deleting other pods does not help.
     Nodes,

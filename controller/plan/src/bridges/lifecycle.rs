@@ -74,7 +74,7 @@ pub(super) fn step(
 /// Returns the drain state with future timestamps clamped to `now`. Such timestamps were written by a clock that was
 /// ahead, so the timers that they represent are restarted.
 fn clamp_to_now(bridge: &Bridge, now: Timestamp) -> BridgeDrainState {
-    let mut drain_state = bridge.memory.clone();
+    let mut drain_state = bridge.drain_state.clone();
     for time in [&mut drain_state.drain_since, &mut drain_state.quiet_since, &mut drain_state.shutdown_since] {
         *time = time.map(|time| time.min(now));
     }
@@ -90,11 +90,11 @@ impl Lifecycle<'_> {
         let bridge = self.status.bridge;
         let mut actions = Vec::new();
         let deleted = self.commands.iter().any(|command| matches!(command, Action::Delete { .. }));
-        if self.drain_state != bridge.memory && !deleted {
-            actions.push(Action::Remember {
+        if self.drain_state != bridge.drain_state && !deleted {
+            actions.push(Action::StoreDrainState {
                 name: bridge.name.clone(),
                 uid: bridge.uid.clone(),
-                memory: self.drain_state,
+                drain_state: self.drain_state,
             });
         }
 
@@ -138,7 +138,7 @@ impl Lifecycle<'_> {
     /// because a node autoscaler may delete the pod long before the node's deadline.
     fn terminating(&mut self) {
         let accepts_conferences = self.status.fresh.is_some_and(|report| report.drain == Some(false));
-        if accepts_conferences && self.status.people().is_some_and(|participants| participants > 0) {
+        if accepts_conferences && self.status.participants().is_some_and(|participants| participants > 0) {
             self.commands.push(Action::Drain { name: self.name() });
         }
 
@@ -202,12 +202,12 @@ impl Lifecycle<'_> {
     }
 
     fn draining(&mut self) {
-        if self.status.nobody() {
+        if self.status.has_no_process() {
             return self.delete(DELETE_GRACE_SECS, None);
         }
 
         let bridge = self.status.bridge;
-        if self.drain_state.reason.as_deref() == Some(reason::ASKED) && !bridge.asked {
+        if self.drain_state.reason.as_deref() == Some(reason::REQUESTED) && !bridge.drain_requested {
             self.drain_state.reason = Some(reason::SCALE_DOWN.to_owned());
         }
 
@@ -266,13 +266,13 @@ impl Lifecycle<'_> {
 
     /// Moves the participants off this bridge, if it has any and another bridge is active.
     fn move_participants(&mut self) {
-        if self.choice.ready > 0 && self.status.people().is_some_and(|participants| participants > 0) {
+        if self.choice.ready > 0 && self.status.participants().is_some_and(|participants| participants > 0) {
             self.commands.push(Action::Move { name: self.name() });
         }
     }
 
     fn stopping(&mut self) {
-        if self.status.nobody() {
+        if self.status.has_no_process() {
             return self.delete(DELETE_GRACE_SECS, None);
         }
 
@@ -347,7 +347,7 @@ impl Lifecycle<'_> {
 
     fn deadline_exceeded_event(&self, started: Timestamp) -> Note {
         let report = self.status.bridge.report.as_ref();
-        let remaining = match (self.status.people(), report.and_then(|report| report.endpoints)) {
+        let remaining = match (self.status.participants(), report.and_then(|report| report.endpoints)) {
             (Some(participants), _) => format!("{} remaining", count(participants, "participant")),
             (None, Some(participants)) => format!("{} at its last report", count(participants, "participant")),
             (None, None) => "an unknown number of participants".to_owned(),

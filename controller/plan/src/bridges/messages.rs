@@ -38,7 +38,7 @@ pub(super) fn waiting(
         messages.push(format!("{} unschedulable since {since:.0}{why}", count(unschedulable.len() as u64, "pod")));
     }
 
-    messages.extend(choice.lasting.iter().map(|note| note.text.clone()));
+    messages.extend(choice.ongoing_notes.iter().map(|note| note.text.clone()));
     let crashing = names(statuses, |status| matches!(status.bridge.pod, PodPhase::Crashing(_)));
     messages.extend(crashing.map(|names| format!("{names} in a crash loop")));
     let stuck = names(statuses, |status| status.state == State::Stuck);
@@ -59,7 +59,7 @@ pub(super) fn waiting(
 
     let unmeasured = names(statuses, |status| {
         let has_no_stress = status.fresh.is_some_and(|report| report.stress.is_none_or(|stress| stress == 0.0));
-        has_no_stress && status.people() >= Some(NOTICEABLE_PARTICIPANTS)
+        has_no_stress && status.participants() >= Some(NOTICEABLE_PARTICIPANTS)
     });
     messages.extend(unmeasured.map(|names| format!("{names} reported participants but no stress")));
 
@@ -71,11 +71,11 @@ pub(super) fn waiting(
 fn describe_draining(rules: &Rules, statuses: &[BridgeStatus<'_>]) -> Option<String> {
     let leaving: Vec<_> =
         statuses.iter().filter(|status| matches!(status.state, State::Draining | State::Stopping)).collect();
-    let known: u64 = leaving.iter().filter_map(|status| status.people()).sum();
-    let unknown = leaving.iter().filter(|status| status.people().is_none()).count();
+    let known: u64 = leaving.iter().filter_map(|status| status.participants()).sum();
+    let unknown = leaving.iter().filter(|status| status.participants().is_none()).count();
     let deadline = leaving
         .iter()
-        .filter_map(|status| status.bridge.memory.drain_since?.checked_add(rules.deadline_of(status.bridge)).ok())
+        .filter_map(|status| status.bridge.drain_state.drain_since?.checked_add(rules.deadline_of(status.bridge)).ok())
         .max();
 
     let number = u64::try_from(leaving.len()).ok().filter(|number| *number > 0)?;

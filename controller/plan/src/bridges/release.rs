@@ -18,7 +18,7 @@ pub(crate) fn needed_while_draining(bridges: &[Bridge], options: &Options, now: 
 pub(crate) fn needed_for_calls(bridges: &[Bridge], options: &Options, now: Timestamp) -> i32 {
     let may_be_used = |status: &BridgeStatus<'_>| {
         let has_run = status.state == State::Active || status.served();
-        has_run && status.people() != Some(0)
+        has_run && status.participants() != Some(0)
     };
     let counted = bridges.iter().map(|bridge| state::classify(bridge, now)).filter(BridgeStatus::counted);
     let (used, empty): (Vec<_>, Vec<_>) = counted.partition(may_be_used);

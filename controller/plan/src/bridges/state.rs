@@ -66,13 +66,13 @@ pub struct BridgeStatus<'a> {
 impl BridgeStatus<'_> {
     /// Returns the number of participants, if known.
     #[must_use]
-    pub fn people(&self) -> Option<u64> {
-        if self.nobody() { Some(0) } else { self.fresh.and_then(|report| report.endpoints) }
+    pub fn participants(&self) -> Option<u64> {
+        if self.has_no_process() { Some(0) } else { self.fresh.and_then(|report| report.endpoints) }
     }
 
     /// Returns whether no process is running, so that the bridge has no participants regardless of earlier reports.
     #[must_use]
-    pub fn nobody(&self) -> bool {
+    pub fn has_no_process(&self) -> bool {
         matches!(
             self.bridge.pod,
             PodPhase::Pending
@@ -151,7 +151,7 @@ impl Counts {
 /// ready nor responsive since it started.
 pub(super) fn can_delete_now(status: &BridgeStatus<'_>, now: Timestamp) -> bool {
     let timed_out = matches!(status.bridge.pod, PodPhase::Starting(then) if elapsed(then, now) >= NEVER_READY_TIMEOUT);
-    status.nobody() || (timed_out && !status.served())
+    status.has_no_process() || (timed_out && !status.served())
 }
 
 /// Determines the state of one bridge.
@@ -166,9 +166,9 @@ pub(super) fn classify(bridge: &Bridge, now: Timestamp) -> BridgeStatus<'_> {
         State::Ended
     } else if bridge.lost.is_some() && fresh.is_none() {
         State::Lost
-    } else if bridge.deleting || bridge.memory.shutdown_since.is_some() || reports_shutdown {
+    } else if bridge.deleting || bridge.drain_state.shutdown_since.is_some() || reports_shutdown {
         State::Stopping
-    } else if bridge.memory.drain_since.is_some() {
+    } else if bridge.drain_state.drain_since.is_some() {
         State::Draining
     } else {
         match bridge.pod {

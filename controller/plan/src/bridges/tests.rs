@@ -70,38 +70,38 @@ fn bridges(text: &str, second: i64) -> Vec<Bridge> {
     (0..).zip(text.split_whitespace()).map(one).collect()
 }
 
-/// Applies one attribute to a bridge. `drains` and `stops` also set the report, so `deaf` must come after them.
+/// Applies one attribute to a bridge. `drains` and `stops` also set the report, so `disobeys` must come after them.
 fn apply_attribute(bridge: &mut Bridge, attribute: &str) {
     let (attribute, number) = attribute.split_once('@').unwrap_or((attribute, "0"));
     let number = number.parse::<i64>().unwrap();
     let (then, port) = (at(number), |shared| Some(Port { number: i32::try_from(number).unwrap(), shared }));
     let has_report = bridge.report.is_some();
     let mut report = bridge.report.take().unwrap_or_default();
-    let memory = &mut bridge.memory;
+    let drain_state = &mut bridge.drain_state;
     match attribute {
         "silent" => return,
         // The bridge was never ready and never reported.
         "new" => return bridge.served = false,
-        "said" => report.at = Some(then),
+        "reported" => report.at = Some(then),
         "vague" => report.endpoints = None,
         "drains" => {
-            (memory.drain_since, report.drain) = (Some(then), Some(true));
-            memory.reason.get_or_insert(reason::SCALE_DOWN.to_owned());
+            (drain_state.drain_since, report.drain) = (Some(then), Some(true));
+            drain_state.reason.get_or_insert(reason::SCALE_DOWN.to_owned());
         }
-        "stops" => (memory.shutdown_since, report.graceful_shutdown) = (Some(then), Some(true)),
+        "stops" => (drain_state.shutdown_since, report.graceful_shutdown) = (Some(then), Some(true)),
         "exiting" => report.shutting_down = Some(true),
         // The shutdown was requested outside of the controller, so no drain state is recorded.
         "drained" => report.drain = Some(true),
         "stopped" => report.graceful_shutdown = Some(true),
         // The bridge has not received the drain or shutdown command.
-        "deaf" => (report.drain, report.graceful_shutdown) = (Some(false), Some(false)),
+        "disobeys" => (report.drain, report.graceful_shutdown) = (Some(false), Some(false)),
         // Like Jigasi, the instance has no drain mode.
         "gateway" => report.drain = None,
-        "quiet" => memory.quiet_since = Some(then),
-        "protected" => memory.protected_until = Some(then),
+        "quiet" => drain_state.quiet_since = Some(then),
+        "protected" => drain_state.protected_until = Some(then),
         "old" => bridge.current = false,
         "cordoned" => bridge.cordoned = true,
-        "asked" => bridge.asked = true,
+        "requested" => bridge.drain_requested = true,
         "deleting" => bridge.deleting = true,
         "lost" => bridge.lost = Some(then),
         "started" => bridge.started = Some(then),
@@ -109,8 +109,8 @@ fn apply_attribute(bridge: &mut Bridge, attribute: &str) {
         "crashing" => bridge.pod = PodPhase::Crashing(then),
         "pending" => bridge.pod = PodPhase::Pending,
         "nodeless" => bridge.pod = PodPhase::Unschedulable(then),
-        "unfit" => bridge.obstacle = Obstacle::Nodes,
-        "full" => bridge.obstacle = Obstacle::Room,
+        "tainted" => bridge.obstacle = Obstacle::Nodes,
+        "full" => bridge.obstacle = Obstacle::Resources,
         "taken" => bridge.obstacle = Obstacle::Port,
         "port" => bridge.port = port(false),
         "shared" => bridge.port = port(true),
@@ -118,7 +118,7 @@ fn apply_attribute(bridge: &mut Bridge, attribute: &str) {
         "made" => bridge.created = then,
         "failed" => bridge.pod = PodPhase::Failed,
         "ended" => bridge.pod = PodPhase::Succeeded,
-        reason => memory.reason = Some(reason.to_owned()),
+        reason => drain_state.reason = Some(reason.to_owned()),
     }
     bridge.report = has_report.then_some(report);
 }
@@ -138,11 +138,11 @@ fn summarize(plan: &Plan) -> String {
                 let attempt = (*attempt > 0).then(|| format!(" after {attempt} tries"));
                 format!("create {number}{}{}", port.unwrap_or_default(), attempt.unwrap_or_default())
             }
-            Action::Remember { memory, .. } => {
+            Action::StoreDrainState { drain_state, .. } => {
                 let what = [
-                    memory.drain_since.and(memory.reason.as_deref()),
-                    memory.quiet_since.map(|_| "quiet"),
-                    memory.shutdown_since.map(|_| "stop"),
+                    drain_state.drain_since.and(drain_state.reason.as_deref()),
+                    drain_state.quiet_since.map(|_| "quiet"),
+                    drain_state.shutdown_since.map(|_| "stop"),
                 ];
                 let what = what.into_iter().flatten().collect::<Vec<_>>().join("+");
                 format!("remember {number} {what}").trim_end().to_owned()
@@ -155,7 +155,7 @@ fn summarize(plan: &Plan) -> String {
             Action::Note { note, .. } => return warned(note),
         })
     };
-    let all: Vec<_> = plan.actions.iter().filter_map(act).chain(plan.lasting.iter().filter_map(warned)).collect();
+    let all: Vec<_> = plan.actions.iter().filter_map(act).chain(plan.ongoing_notes.iter().filter_map(warned)).collect();
     all.join(", ")
 }
 
@@ -184,7 +184,7 @@ fn notes(plan: &Plan) -> Vec<&Note> {
 
 fn written_drain_state<'a>(plan: &'a Plan, name: &str) -> &'a BridgeDrainState {
     let found = plan.actions.iter().find_map(|action| match action {
-        Action::Remember { name: of, memory, .. } if of == name => Some(memory),
+        Action::StoreDrainState { name: of, drain_state, .. } if of == name => Some(drain_state),
         _ => None,
     });
     found.expect("the plan writes the drain state")
@@ -198,7 +198,7 @@ fn each_pod_is_counted_in_one_state() {
     assert_eq!((counts.active, counts.starting, counts.draining, counts.stopping), (1, 1, 1, 1));
     assert_eq!((counts.stuck, counts.lost, counts.ended), (1, 1, 1));
     assert_eq!((counts.counted(), counts.living()), (2, 5));
-    assert_eq!(plan.stands["x-jvb-5"], State::Lost);
+    assert_eq!(plan.states["x-jvb-5"], State::Lost);
     assert_eq!(super::counts(&bridges(text, 0), at(0)), counts);
 }
 
@@ -206,7 +206,7 @@ fn each_pod_is_counted_in_one_state() {
 fn status_lists_what_the_group_is_waiting_for() {
     let plan = plan_at(&rules(2, 3), &bridges("9 0", 10), 10);
     assert_eq!((summarize(&plan), &plan.waiting), (String::new(), &vec![]), "the group is in its desired state");
-    let mut all = bridges("5 5,said@-500 0,nodeless@40,new 7,drains@40 150", 100);
+    let mut all = bridges("5 5,reported@-500 0,nodeless@40,new 7,drains@40 150", 100);
     all[0].report.as_mut().unwrap().healthy = Some(false);
     let plan = plan_at(&rules(4, 9), &all, 100);
     assert_eq!(

@@ -33,7 +33,7 @@ pub fn evacuation_since(
     let tunnels = proxy_views(input).map(|shard| shard.tunnels).max().unwrap_or(0);
     let remaining = if tunnels > 0 { count(tunnels, "participant") } else { "its rooms".to_owned() };
     let outcome = DrainDecision {
-        memory: DrainState { over: false, ..overdue.memory },
+        drain_state: DrainState { over: false, ..overdue.drain_state },
         progress: Progress::Waiting(format!("{remaining} to move to other shards")),
         notes: vec![Note::warning(
             "Evacuating",
@@ -52,7 +52,7 @@ fn may_have_rooms_to_move(input: &DrainInput<'_>) -> bool {
     let Some(reports) = input.reports else { return false };
     let has_conferences = matches!(reports.conferences, Ok(1..));
 
-    if reports.proxies.iter().all(|proxy| proxy.answer.is_err()) {
+    if reports.proxies.iter().all(|proxy| proxy.response.is_err()) {
         return reports.proxies_expected && reports.conferences != Ok(0);
     }
     proxy_views(input).any(|shard| shard.tunnels > 0 || (has_conferences && shard.rooms > 0))

@@ -36,7 +36,7 @@ struct World {
     are_proxies_silent: bool,
     /// Zero if the participants use BOSH.
     tunnels: u64,
-    memory: DrainState,
+    drain_state: DrainState,
     requested: Option<Timestamp>,
 }
 
@@ -55,21 +55,22 @@ impl World {
     /// Returns whether the shard may be deleted now.
     fn reconcile(&mut self) -> bool {
         let shard = ProxyShard { discovery: ShardState::Draining, rooms: 1, tunnels: self.tunnels };
-        let answer = if self.are_proxies_silent { Err("no connection".to_owned()) } else { Ok(Some(shard)) };
-        let proxies = vec![ProxyReport { pod: "proxy".to_owned(), ready: true, answer }];
+        let response = if self.are_proxies_silent { Err("no connection".to_owned()) } else { Ok(Some(shard)) };
+        let proxies = vec![ProxyReport { pod: "proxy".to_owned(), ready: true, response }];
         let reports = Reports { conferences: Ok(1), proxies, proxies_expected: true };
         let input = DrainInput {
             wanted: !self.is_cancelled,
-            told: Some(ShardState::Draining),
+            published_state: Some(ShardState::Draining),
             announced: true,
             deadline: self.deadline,
             reports: Some(&reports),
             now: self.now,
         };
 
-        let outcome = if self.is_paused { hold(self.memory, self.deadline) } else { evaluate(self.memory, &input) };
+        let outcome =
+            if self.is_paused { hold(self.drain_state, self.deadline) } else { evaluate(self.drain_state, &input) };
         let moving = evacuation_since(self.requested, &outcome, &input);
-        self.memory = outcome.memory;
+        self.drain_state = outcome.drain_state;
 
         if moving.is_some() {
             self.requested.get_or_insert(self.now);

@@ -10,7 +10,7 @@ fn at(seconds: i64) -> Timestamp {
 }
 
 fn proxy(discovery: ShardState, rooms: u64, tunnels: u64) -> ProxyReport {
-    ProxyReport { pod: "x-proxy-0".into(), ready: true, answer: Ok(Some(ProxyShard { discovery, rooms, tunnels })) }
+    ProxyReport { pod: "x-proxy-0".into(), ready: true, response: Ok(Some(ProxyShard { discovery, rooms, tunnels })) }
 }
 
 fn reports(conferences: Result<u64, String>, proxies: Vec<ProxyReport>) -> Reports {
@@ -23,8 +23,8 @@ fn quiet() -> Reports {
 
 /// Returns the input for a shard that must drain and whose Service is labelled as draining.
 fn draining_input(reports: Option<&Reports>, seconds: i64) -> DrainInput<'_> {
-    let told = Some(ShardState::Draining);
-    DrainInput { wanted: true, told, announced: true, deadline: HOUR, reports, now: at(seconds) }
+    let published_state = Some(ShardState::Draining);
+    DrainInput { wanted: true, published_state, announced: true, deadline: HOUR, reports, now: at(seconds) }
 }
 
 fn evaluate_at(state: DrainState, reports: &Reports, seconds: i64) -> DrainDecision {
@@ -37,30 +37,30 @@ fn assert_waiting(outcome: &DrainDecision, expected: &str) {
         Progress::Waiting(why) => assert!(why.contains(expected), "{why:?} does not mention {expected:?}"),
         other => panic!("expected to wait for {expected:?}, got {other:?}"),
     }
-    assert_eq!(outcome.memory.quiet_since, None);
+    assert_eq!(outcome.drain_state.quiet_since, None);
 }
 
 #[test]
 fn shard_is_drained_after_fifteen_quiet_seconds() {
     let first = evaluate_at(DrainState::default(), &quiet(), 0);
     assert_eq!(first.progress, Progress::Waiting("the shard to stay empty for 15s".into()));
-    let second = evaluate_at(first.memory, &quiet(), 14);
+    let second = evaluate_at(first.drain_state, &quiet(), 14);
     assert!(!second.progress.is_over());
-    let third = evaluate_at(second.memory, &quiet(), 15);
+    let third = evaluate_at(second.drain_state, &quiet(), 15);
     assert_eq!(third.progress, Progress::Drained);
     assert_eq!(third.notes, [Note::normal("Drained", "The shard has no participants left.")]);
-    assert_eq!(evaluate_at(third.memory, &quiet(), 20).notes, [], "the event is published once");
+    assert_eq!(evaluate_at(third.drain_state, &quiet(), 20).notes, [], "the event is published once");
 }
 
 #[test]
 fn conference_or_tunnel_restarts_the_quiet_period() {
     let first = evaluate_at(DrainState::default(), &quiet(), 0);
     assert_waiting(
-        &evaluate_at(first.memory, &reports(Ok(1), vec![proxy(ShardState::Draining, 0, 0)]), 10),
+        &evaluate_at(first.drain_state, &reports(Ok(1), vec![proxy(ShardState::Draining, 0, 0)]), 10),
         "1 conference to end",
     );
     assert_waiting(
-        &evaluate_at(first.memory, &reports(Ok(0), vec![proxy(ShardState::Draining, 0, 1)]), 10),
+        &evaluate_at(first.drain_state, &reports(Ok(0), vec![proxy(ShardState::Draining, 0, 1)]), 10),
         "1 tunnel at",
     );
 }
@@ -69,13 +69,13 @@ fn conference_or_tunnel_restarts_the_quiet_period() {
 fn shard_with_idle_pins_is_marked_down_before_it_is_drained() {
     let pinned = |states: [ShardState; 2]| reports(Ok(0), states.map(|state| proxy(state, 2, 0)).into());
     let draining = pinned([ShardState::Draining; 2]);
-    let state = evaluate_at(DrainState::default(), &draining, 0).memory;
+    let state = evaluate_at(DrainState::default(), &draining, 0).drain_state;
     let result = |outcome: DrainDecision| (outcome.state(), outcome.progress.is_over());
     assert_eq!(result(evaluate_at(state, &draining, 29)), (None, false), "a room may be starting");
     assert_eq!(result(evaluate_at(state, &draining, 30)), (Some(ShardState::Down), false));
 
     let marked = |reports: &Reports| {
-        evaluate(state, &DrainInput { told: Some(ShardState::Down), ..draining_input(Some(reports), 35) })
+        evaluate(state, &DrainInput { published_state: Some(ShardState::Down), ..draining_input(Some(reports), 35) })
     };
     assert_eq!(result(marked(&pinned([ShardState::Down, ShardState::Draining]))), (Some(ShardState::Down), false));
     assert_eq!(result(marked(&pinned([ShardState::Down; 2]))), (Some(ShardState::Down), true));
@@ -87,12 +87,12 @@ fn shard_with_idle_pins_is_marked_down_before_it_is_drained() {
 
 #[test]
 fn missing_response_does_not_count_as_empty() {
-    let first = evaluate_at(DrainState::default(), &quiet(), 0).memory;
+    let first = evaluate_at(DrainState::default(), &quiet(), 0).drain_state;
     assert_waiting(
         &evaluate_at(first, &reports(Err("timed out".into()), vec![proxy(ShardState::Draining, 0, 0)]), 20),
         "timed out",
     );
-    let silent = ProxyReport { answer: Err("refused".into()), ..proxy(ShardState::Draining, 0, 0) };
+    let silent = ProxyReport { response: Err("refused".into()), ..proxy(ShardState::Draining, 0, 0) };
     assert_waiting(
         &evaluate_at(first, &reports(Ok(0), vec![proxy(ShardState::Draining, 0, 0), silent.clone()]), 20),
         "refused",
@@ -105,22 +105,22 @@ fn missing_response_does_not_count_as_empty() {
 
 #[test]
 fn drain_waits_for_every_proxy_to_see_the_label() {
-    let first = evaluate_at(DrainState::default(), &quiet(), 0).memory;
+    let first = evaluate_at(DrainState::default(), &quiet(), 0).drain_state;
     let late = ProxyReport { pod: "x-proxy-1".into(), ..proxy(ShardState::Ready, 0, 0) };
     assert_waiting(
         &evaluate_at(first, &reports(Ok(0), vec![proxy(ShardState::Draining, 0, 0), late]), 20),
         "x-proxy-1",
     );
-    let unaware = ProxyReport { answer: Ok(None), ..proxy(ShardState::Ready, 0, 0) };
-    assert!(evaluate_at(first, &reports(Ok(0), vec![unaware]), 20).progress.is_over());
+    let unacknowledged = ProxyReport { response: Ok(None), ..proxy(ShardState::Ready, 0, 0) };
+    assert!(evaluate_at(first, &reports(Ok(0), vec![unacknowledged]), 20).progress.is_over());
 }
 
 #[test]
 fn quiet_period_starts_only_after_the_service_is_labelled() {
     let state = DrainState { started: Some(START), quiet_since: Some(START), over: false };
-    for told in [Some(ShardState::Ready), None] {
+    for published_state in [Some(ShardState::Ready), None] {
         assert_waiting(
-            &evaluate(state, &DrainInput { told, ..draining_input(Some(&quiet()), 60) }),
+            &evaluate(state, &DrainInput { published_state, ..draining_input(Some(&quiet()), 60) }),
             "marked as draining",
         );
     }
@@ -131,30 +131,30 @@ fn deadline_ends_the_drain_and_reports_what_is_interrupted() {
     let busy = reports(Ok(3), vec![proxy(ShardState::Draining, 5, 9)]);
     let first = evaluate_at(DrainState::default(), &busy, 0);
     assert_eq!(first.deadline_at, Some(at(3600)));
-    assert_waiting(&evaluate_at(first.memory, &busy, 3599), "3 conferences to end");
-    let last = evaluate_at(first.memory, &busy, 3600);
+    assert_waiting(&evaluate_at(first.drain_state, &busy, 3599), "3 conferences to end");
+    let last = evaluate_at(first.drain_state, &busy, 3600);
     assert_eq!(last.progress, Progress::Overdue("3 conferences, 9 tunnels at the proxies".into()));
     let text = "The drain deadline of 1h has passed. The shard is removed with 3 conferences, \
                 9 tunnels at the proxies.";
     assert_eq!(last.notes, [Note::warning("DrainDeadlineExceeded", text)]);
-    let unknown = evaluate_at(first.memory, &reports(Err("refused".into()), Vec::new()), 3600);
+    let unknown = evaluate_at(first.drain_state, &reports(Err("refused".into()), Vec::new()), 3600);
     assert!(matches!(unknown.progress, Progress::Overdue(interrupted) if interrupted.contains("unknown number")));
 }
 
 #[test]
 fn cancelled_drain_clears_its_state() {
     let first = evaluate_at(DrainState::default(), &quiet(), 0);
-    let cancelled = evaluate(first.memory, &DrainInput { wanted: false, ..draining_input(None, 10) });
-    assert_eq!((cancelled.memory, cancelled.progress), (DrainState::default(), Progress::Idle));
+    let cancelled = evaluate(first.drain_state, &DrainInput { wanted: false, ..draining_input(None, 10) });
+    assert_eq!((cancelled.drain_state, cancelled.progress), (DrainState::default(), Progress::Idle));
     assert_eq!(cancelled.notes[0].reason, "DrainCancelled");
 }
 
 #[test]
 fn pause_keeps_the_deadline_and_restarts_the_quiet_period() {
     let first = evaluate_at(DrainState::default(), &quiet(), 0);
-    let held = hold(first.memory, HOUR);
+    let held = hold(first.drain_state, HOUR);
     assert_eq!((&held.progress, held.deadline_at, held.notes.len()), (&Progress::Idle, Some(at(3600)), 0));
-    let next = evaluate_at(held.memory, &quiet(), 1000);
+    let next = evaluate_at(held.drain_state, &quiet(), 1000);
     assert_eq!(next.deadline_at, Some(at(3600)));
     assert_eq!(next.progress, Progress::Waiting("the shard to stay empty for 15s".into()));
     assert_eq!(next.notes, [], "the event is not repeated");
@@ -163,7 +163,7 @@ fn pause_keeps_the_deadline_and_restarts_the_quiet_period() {
 
 #[test]
 fn unannounced_shard_is_drained_immediately() {
-    let unannounced = DrainInput { told: None, announced: false, ..draining_input(None, 0) };
+    let unannounced = DrainInput { published_state: None, announced: false, ..draining_input(None, 0) };
     assert_eq!(evaluate(DrainState::default(), &unannounced).progress, Progress::Drained);
 }
 
@@ -171,7 +171,7 @@ fn unannounced_shard_is_drained_immediately() {
 fn future_timestamp_restarts_the_quiet_period() {
     let first =
         evaluate_at(DrainState { started: Some(at(100)), quiet_since: Some(at(1000)), over: false }, &quiet(), 50);
-    assert_eq!(first.memory.quiet_since, Some(at(50)));
+    assert_eq!(first.drain_state.quiet_since, Some(at(50)));
 }
 
 #[test]
@@ -180,7 +180,7 @@ fn zero_conferences_are_not_trusted_right_after_jicofo_lost_prosody() {
     assert_eq!(trusted_conference_count(Ok(2), false), Ok(2));
     assert_eq!(trusted_conference_count(Err("no connection".into()), true), Err("no connection".into()));
     let forgotten = reports(trusted_conference_count(Ok(0), false), vec![proxy(ShardState::Draining, 0, 0)]);
-    let first = evaluate_at(DrainState::default(), &quiet(), 0).memory;
+    let first = evaluate_at(DrainState::default(), &quiet(), 0).drain_state;
     assert_waiting(
         &evaluate_at(first, &forgotten, 20),
         "jicofo to respond (jicofo or prosody has just started or stopped)",

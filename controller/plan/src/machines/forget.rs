@@ -23,7 +23,7 @@ pub(super) fn forget(input: &Input<'_>, state: &mut GroupState, observed: &mut O
     let snapshot = Snapshot::new(state, observed, input.timeouts, input.now);
     let mut events: Vec<_> =
         snapshot.machines.iter().filter_map(|machine| removal(input, &snapshot, machine)).collect();
-    events.extend(room_for_probe(input, &snapshot));
+    events.extend(free_slot_for_probe(input, &snapshot));
     let has_list = input.provider.list && !snapshot.has_wrong_list();
 
     let mut expired_launches = Vec::new();
@@ -147,18 +147,18 @@ fn removal(input: &Input<'_>, snapshot: &Snapshot<'_>, machine: &Machine<'_>) ->
     snapshot.trusts_silence().then(lost)
 }
 
-/// Drops the record of one long-silent machine during an outage, to make room for a probe: a launch that tests whether
+/// Drops the record of one long-silent machine during an outage, to free a slot for a probe: a launch that tests whether
 /// sidecars can report. This happens only if the group is at its maximum and the provider has no list that could show
 /// that the machine is gone.
-fn room_for_probe(input: &Input<'_>, snapshot: &Snapshot<'_>) -> Option<Event> {
+fn free_slot_for_probe(input: &Input<'_>, snapshot: &Snapshot<'_>) -> Option<Event> {
     let is_full = usize::try_from(input.model.options.max).is_ok_and(|max| snapshot.state.size() >= max);
     let is_probing =
         !snapshot.state.launches.is_empty() || snapshot.machines.iter().any(|one| one.phase() == Phase::Starting);
     let is_candidate = |one: &&Machine<'_>| one.phase() == Phase::Silent && one.silence >= OUTAGE_TIMEOUT;
     let machine = snapshot.machines.iter().find(is_candidate)?;
 
-    let needs_room = !input.provider.list && is_full && !is_probing && snapshot.is_outage();
-    needs_room.then(|| Event::Lost { id: machine.id.to_owned() })
+    let needs_slot = !input.provider.list && is_full && !is_probing && snapshot.is_outage();
+    needs_slot.then(|| Event::Lost { id: machine.id.to_owned() })
 }
 
 /// Returns whether the provider's list of machines should be refreshed soon, because it is expected to change or to

@@ -59,7 +59,7 @@ pub(super) fn add(input: &Input<'_>, state: &mut GroupState, observed: &Observed
 
     state.failed_starts.take_if(|failed| failed.image != input.image);
     apply_reports(input, state, observed, &mut events);
-    note_doubts(input, state, observed);
+    mark_possibly_running(input, state, observed);
 
     // If machines without a record are found before the first scaling decision, the stored state is outdated. Its
     // desired count is then outdated too, and must not cause those machines to be shut down.
@@ -107,13 +107,13 @@ fn apply_reports(input: &Input<'_>, state: &mut GroupState, observed: &Observed,
 /// Marks the machines that may still be running although the list lacks them or they are silent. `unlisted` is set if
 /// the sidecar of an absent machine still reports, and `possibly_reported` if a silent machine may be reporting under
 /// another ID.
-fn note_doubts(input: &Input<'_>, state: &mut GroupState, observed: &Observed) {
+fn mark_possibly_running(input: &Input<'_>, state: &mut GroupState, observed: &Observed) {
     let snapshot = Snapshot::new(state, observed, input.timeouts, input.now);
     let shared = snapshot.machines.iter().filter(|one| one.reporting).filter_map(|one| one.sidecar?.shared_since());
     let newest = snapshot.unmatched_sidecars().map(|(_, since, _)| since).chain(shared).max();
     let is_any_used = snapshot.unmatched_sidecars().any(|(.., in_use)| in_use);
 
-    let doubts = |machine: &Machine<'_>| {
+    let marks = |machine: &Machine<'_>| {
         let has_reported = machine.sidecar.map(|one| one.last_seen) >= observed.list().map(|list| list.requested);
         let is_dropped = machine.follows_list(input.provider) && has_reported && snapshot.is_absent(machine);
         let may_report = if machine.record.reported {
@@ -133,8 +133,8 @@ fn note_doubts(input: &Input<'_>, state: &mut GroupState, observed: &Observed) {
         (is_dropped, may_report && !machine.reporting && machine.record.origin != Origin::Reported)
     };
 
-    let doubts: Vec<_> = snapshot.machines.iter().map(doubts).collect();
-    for (record, (is_dropped, may_report)) in state.machines.values_mut().zip(doubts) {
+    let marks: Vec<_> = snapshot.machines.iter().map(marks).collect();
+    for (record, (is_dropped, may_report)) in state.machines.values_mut().zip(marks) {
         if is_dropped {
             record.unlisted.get_or_insert(Unlisted::Dropped);
         }

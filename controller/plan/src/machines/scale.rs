@@ -19,7 +19,7 @@ use crate::{
 };
 
 /// Result of scaling one group.
-pub(super) struct Scaled {
+pub(super) struct GroupScaling {
     pub(super) decision: Decision,
     /// Number of machines and launches that count towards the desired number.
     pub(super) count: i32,
@@ -59,7 +59,7 @@ pub(super) fn record_samples(input: &Input<'_>, state: &GroupState, observed: &m
 }
 
 /// Decides the desired count, and the machines to remove. The machines in `unusable` do not count.
-pub(super) fn scale(input: &Input<'_>, snapshot: &Snapshot<'_>, unusable: &[(String, Reason)]) -> Scaled {
+pub(super) fn scale(input: &Input<'_>, snapshot: &Snapshot<'_>, unusable: &[(String, Reason)]) -> GroupScaling {
     let stays = |machine: &&Machine<'_>| {
         let is_stopped = machine.is_off() && !machine.record.is_starting();
         !machine.is_leaving() && !is_stopped && unusable.iter().all(|(id, _)| id != machine.id)
@@ -72,21 +72,21 @@ pub(super) fn scale(input: &Input<'_>, snapshot: &Snapshot<'_>, unusable: &[(Str
         [Busy::Idle, Busy::Busy].map(|state| to_i32(reports().filter(|one| one.busy == Some(state)).count()));
     let count = to_i32(staying.len() + snapshot.state.launches.len());
 
-    let mut memory = snapshot.state.scaling.clone();
+    let mut state = snapshot.state.scaling.clone();
     let keeps_existing = snapshot.state.keep_existing && !snapshot.observed.decided;
     if keeps_existing {
         let exists = |one: &&&Machine<'_>| one.reporting || (one.listed.is_some() && !one.record.is_starting());
-        memory = keep_existing(input, memory, to_i32(staying.iter().filter(exists).count()));
+        state = keep_existing(input, state, to_i32(staying.iter().filter(exists).count()));
     }
 
     // Load-based scaling pauses while the count differs from the desired count. The extra machine that a replacement
     // adds is therefore left out of the count on which the decision is based.
     let to_replace = staying.iter().filter(|machine| replace::is_due(input, machine)).count();
-    let regular = count - i32::from(to_replace > 0 && Some(count) > memory.desired);
+    let regular = count - i32::from(to_replace > 0 && Some(count) > state.desired);
     let model = input.model;
     let samples = &snapshot.observed.samples.list();
     let scaling =
-        ScalingInput { model, step: Step::Fixed, memory: &memory, count: regular, busy, samples, now: input.now };
+        ScalingInput { model, step: Step::Fixed, state: &state, count: regular, busy, samples, now: input.now };
     let mut decision = decide(&scaling);
 
     let scales_down = decision.change.as_ref().is_some_and(|change| change.by == ScaleCause::Down);
@@ -118,7 +118,7 @@ pub(super) fn scale(input: &Input<'_>, snapshot: &Snapshot<'_>, unusable: &[(Str
 
     let (sum, number) =
         reports().filter_map(|one| one.stress).fold((0.0, 0.0), |(sum, number), stress| (sum + stress, number + 1.0));
-    Scaled {
+    GroupScaling {
         decision,
         count,
         target,
@@ -131,24 +131,24 @@ pub(super) fn scale(input: &Input<'_>, snapshot: &Snapshot<'_>, unusable: &[(Str
     }
 }
 
-/// Returns `memory` with the desired count raised to the number of `existing` machines. The start of the current
+/// Returns `state` with the desired count raised to the number of `existing` machines. The start of the current
 /// scheduled period is applied first, because it would otherwise overwrite the raised count in the next step.
-fn keep_existing(input: &Input<'_>, memory: ScalingState, existing: i32) -> ScalingState {
-    let model = GroupModel { word: None, ..input.model.clone() };
+fn keep_existing(input: &Input<'_>, state: ScalingState, existing: i32) -> ScalingState {
+    let model = GroupModel { count_override: None, ..input.model.clone() };
     let scheduled = decide(&ScalingInput {
         model: &model,
         step: Step::Fixed,
-        memory: &memory,
+        state: &state,
         count: existing,
         busy: 0,
         samples: &[],
         now: input.now,
     });
     if existing < scheduled.desired {
-        return memory;
+        return state;
     }
 
-    ScalingState { desired: Some(existing), edge: None, grace_until: memory.grace_until, ..scheduled.memory }
+    ScalingState { desired: Some(existing), ramp: None, grace_until: state.grace_until, ..scheduled.state }
 }
 
 fn to_i32(number: usize) -> i32 {
@@ -215,9 +215,9 @@ fn replaced<'a>(
     working: i32,
     decision: &Decision,
 ) -> Vec<&'a Machine<'a>> {
-    let takes_room = |one: &&Machine<'_>| one.record.shutdown.is_some_and(|one| one.reason != Reason::Unhealthy);
-    let room = decision.options.max - to_i32(snapshot.machines.iter().filter(takes_room).count());
-    let kept = usize::try_from(decision.desired.min(room - 1) - working).unwrap_or(0);
+    let occupies_slot = |one: &&Machine<'_>| one.record.shutdown.is_some_and(|one| one.reason != Reason::Unhealthy);
+    let free_slots = decision.options.max - to_i32(snapshot.machines.iter().filter(occupies_slot).count());
+    let kept = usize::try_from(decision.desired.min(free_slots - 1) - working).unwrap_or(0);
 
     failed.sort_by_key(|machine| (!machine.last_showed_use(), machine.record.created));
     failed.split_off(kept.min(failed.len()))

@@ -40,14 +40,12 @@ pub struct GroupState {
 #[serde(remote = "ScalingState", rename_all = "camelCase")]
 struct StoredScalingState {
     desired: Option<i32>,
-    #[serde(rename = "appliedOverride")]
-    heard: Option<String>,
+    applied_override: Option<String>,
     grace_until: Option<Timestamp>,
     period: Option<String>,
     period_options: Option<String>,
     base: Option<i32>,
-    #[serde(rename = "ramp")]
-    edge: Option<(i32, Timestamp)>,
+    ramp: Option<(i32, Timestamp)>,
 }
 
 /// The way in which a machine became known.

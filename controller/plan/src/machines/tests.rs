@@ -101,7 +101,7 @@ impl Group {
     }
 
     fn set_desired(&mut self, count: i32) {
-        self.model.word = Some((count, self.minute.to_string()));
+        self.model.count_override = Some((count, self.minute.to_string()));
     }
 
     fn restart(&mut self) {

@@ -24,7 +24,7 @@ pub fn plan(
     for (recorder, state) in all() {
         let wanted = match state {
             RecorderState::Busy => Busy::Busy,
-            RecorderState::Spare | RecorderState::Unwell => Busy::Idle,
+            RecorderState::Spare | RecorderState::Unhealthy => Busy::Idle,
             RecorderState::Crashed => Busy::Expired,
             RecorderState::Starting
             | RecorderState::Waiting
@@ -41,13 +41,13 @@ pub fn plan(
         if let RecorderState::Over(why) = state {
             actions.extend(deletion_event(recorder, why).map(Action::Note));
             // A pod that is already terminating is deleted again only to shorten its grace period.
-            if !recorder.deleting || recorder.lingers || why == DeleteReason::NodeGone {
+            if !recorder.deleting || recorder.has_long_grace || why == DeleteReason::NodeGone {
                 actions.push(delete(recorder, why));
             }
         }
     }
 
-    if tally.deaf {
+    if tally.all_unresponsive {
         let text = format!(
             "None of the running recorders ({}) reports or responds. Scale-down is suspended, and ready pods count as \
              idle. Check the NetworkPolicies between them and the controller, and Jibri's external-api-host.",
@@ -154,7 +154,7 @@ fn scale(
 
     // While there are outdated spares, allow one extra recorder, so that each replacement starts before the outdated
     // spare is deleted.
-    let replaces = !old_spares.is_empty() && !tally.deaf && desired > tally.busy + tally.unknown;
+    let replaces = !old_spares.is_empty() && !tally.all_unresponsive && desired > tally.busy + tally.unknown;
     let surge = i32::from(replaces);
 
     // Pods that hold a recording awaiting upload or collection must not block new recordings, so they do not count
@@ -177,7 +177,7 @@ fn scale(
         surplus -= 1;
     }
 
-    if tally.deaf {
+    if tally.all_unresponsive {
         return;
     }
 

@@ -27,7 +27,7 @@ pub fn track(
     let mut pending = BTreeMap::new();
     for (recorder, state) in recorders.iter().zip(states) {
         let was_pending = before.contains_key(&recorder.uid);
-        let is_pending = match (&recorder.outcome, &recorder.answer) {
+        let is_pending = match (&recorder.outcome, &recorder.response) {
             _ if !recorder.deleting => {
                 matches!(state, RecorderState::Busy | RecorderState::Waiting | RecorderState::Crashed)
             }
@@ -37,9 +37,9 @@ pub fn track(
                 }
                 false
             }
-            (None, Some(answer)) if answer.busy == Some(Busy::Expired) && !recorder.reports_outcome => false,
+            (None, Some(response)) if response.busy == Some(Busy::Expired) && !recorder.reports_outcome => false,
             // A recording can start just as its pod is deleted.
-            (None, answer) => was_pending || answer.as_ref().is_some_and(|answer| answer.session == Some(true)),
+            (None, response) => was_pending || response.as_ref().is_some_and(|response| response.session == Some(true)),
         };
 
         if is_pending {

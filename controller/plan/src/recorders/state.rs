@@ -21,7 +21,7 @@ pub enum RecorderState {
     /// Idle and available for a recording.
     Spare,
     /// Idle but unhealthy, so Jicofo does not select it.
-    Unwell,
+    Unhealthy,
     /// Recording, according to the latest information.
     Busy,
     /// Holds a recording that is waiting to be uploaded or collected.
@@ -44,7 +44,7 @@ pub struct Tally {
     /// Recorders that are available for a recording.
     pub spare: i32,
     /// Recorders that are idle but unhealthy.
-    pub unwell: i32,
+    pub unhealthy: i32,
     /// Recorders that are recording.
     pub busy: i32,
     /// Recorders that hold a recording awaiting upload or collection, including crashed recorders.
@@ -56,7 +56,7 @@ pub struct Tally {
     /// Pods whose process has not exited, and that therefore use node resources.
     pub pods: i32,
     /// Whether all running recorders are unresponsive. The fault is then probably in the controller's own connectivity.
-    pub deaf: bool,
+    pub all_unresponsive: bool,
 }
 
 impl Tally {
@@ -71,7 +71,7 @@ impl Tally {
     /// a network fault does not keep creating pods.
     #[must_use]
     pub fn taken(self) -> i32 {
-        if self.deaf { self.busy } else { self.busy + self.unknown }
+        if self.all_unresponsive { self.busy } else { self.busy + self.unknown }
     }
 }
 
@@ -85,7 +85,7 @@ pub fn classify_all(recorders: &[Recorder], now: Timestamp) -> (Vec<RecorderStat
         let counter = match state {
             RecorderState::Starting => &mut tally.starting,
             RecorderState::Spare => &mut tally.spare,
-            RecorderState::Unwell => &mut tally.unwell,
+            RecorderState::Unhealthy => &mut tally.unhealthy,
             RecorderState::Busy => &mut tally.busy,
             RecorderState::Waiting | RecorderState::Crashed => &mut tally.waiting,
             RecorderState::Unknown => &mut tally.unknown,
@@ -99,14 +99,14 @@ pub fn classify_all(recorders: &[Recorder], now: Timestamp) -> (Vec<RecorderStat
     }
 
     let any_reported = recorders.iter().any(|recorder| latest_status(recorder, now).is_some());
-    tally.deaf = tally.unknown > 0 && !any_reported;
+    tally.all_unresponsive = tally.unknown > 0 && !any_reported;
     (states, tally)
 }
 
 /// Returns the latest (busy status, health), from this reconcile's poll or else from a recent stored report.
 fn latest_status(recorder: &Recorder, now: Timestamp) -> Option<(Busy, bool)> {
     let fresh = |at: Option<Timestamp>| at.is_some_and(|at| elapsed(at, now) <= REPORT_TIMEOUT);
-    let report = recorder.answer.as_ref().or_else(|| recorder.report.as_ref().filter(|report| fresh(report.at)))?;
+    let report = recorder.response.as_ref().or_else(|| recorder.report.as_ref().filter(|report| fresh(report.at)))?;
     Some((report.busy?, report.healthy.unwrap_or(true)))
 }
 
@@ -126,7 +126,7 @@ fn classify(recorder: &Recorder, now: Timestamp) -> RecorderState {
     }
 
     if recorder.is_lost_spare() {
-        return RecorderState::Unwell;
+        return RecorderState::Unhealthy;
     }
 
     let has_just_expired = recorder.expired_since.is_none_or(|at| elapsed(at, now) < OUTCOME_TIMEOUT);
@@ -141,7 +141,7 @@ fn classify(recorder: &Recorder, now: Timestamp) -> RecorderState {
         (Some((Busy::Busy, _)), _) => busy(recorder),
         // Reports can arrive out of order, so a stored idle report may predate the recording. Only a direct poll can
         // show that the recorder is idle.
-        (Some((Busy::Idle, _)), Some(Busy::Busy)) if recorder.answer.is_none() => busy(recorder),
+        (Some((Busy::Idle, _)), Some(Busy::Busy)) if recorder.response.is_none() => busy(recorder),
         // A recorder records once and never returns to idle, so its process must have restarted.
         (Some((Busy::Idle, _)), Some(Busy::Busy)) => RecorderState::Crashed,
         (Some((Busy::Idle, _)), Some(Busy::Expired)) => RecorderState::Waiting,
@@ -150,7 +150,7 @@ fn classify(recorder: &Recorder, now: Timestamp) -> RecorderState {
             RecorderState::Over(DeleteReason::Stuck)
         }
         (Some((Busy::Idle, false)), _) if elapsed(recorder.created, now) <= REPORT_TIMEOUT => RecorderState::Starting,
-        (Some((Busy::Idle, false)), _) => RecorderState::Unwell,
+        (Some((Busy::Idle, false)), _) => RecorderState::Unhealthy,
         (Some((Busy::Idle, true)), _) => RecorderState::Spare,
         (None, label) => classify_unresponsive(recorder, label, unready, now),
     }
@@ -158,7 +158,7 @@ fn classify(recorder: &Recorder, now: Timestamp) -> RecorderState {
 
 /// Classifies a busy recorder. It is either recording, or its recording waits for an upload, an operator or its node.
 fn busy(recorder: &Recorder) -> RecorderState {
-    let is_stranded = recorder.unreachable && recorder.answer.is_none();
+    let is_stranded = recorder.unreachable && recorder.response.is_none();
     if (recorder.waits.is_some() || is_stranded) && recorder.label == Some(Busy::Busy) {
         RecorderState::Waiting
     } else {
@@ -169,7 +169,7 @@ fn busy(recorder: &Recorder) -> RecorderState {
 /// Returns whether the recorder has been busy without a session for the whole timeout, and the current poll confirms
 /// that it still has no session.
 fn failed_to_start_session(recorder: &Recorder, now: Timestamp) -> bool {
-    let confirmed = recorder.answer.as_ref().is_some_and(|answer| answer.session == Some(false));
+    let confirmed = recorder.response.as_ref().is_some_and(|response| response.session == Some(false));
     confirmed && recorder.no_session_since.is_some_and(|at| elapsed(at, now) >= SESSION_START_TIMEOUT)
 }
 
@@ -177,7 +177,7 @@ fn failed_to_start_session(recorder: &Recorder, now: Timestamp) -> bool {
 /// the recorder has finished or if its container keeps running after the process has exited.
 fn classify_terminating(recorder: &Recorder, unready: Option<Duration>, now: Timestamp) -> RecorderState {
     match latest_status(recorder, now) {
-        _ if !recorder.lingers || unready.is_none_or(|time| time <= REPORT_TIMEOUT) => RecorderState::Leaving,
+        _ if !recorder.has_long_grace || unready.is_none_or(|time| time <= REPORT_TIMEOUT) => RecorderState::Leaving,
         Some((Busy::Expired, _)) => RecorderState::Over(DeleteReason::Expired),
         None if !recorder.holds_recording() => RecorderState::Over(DeleteReason::Silent),
         _ => RecorderState::Leaving,

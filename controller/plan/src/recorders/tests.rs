@@ -26,13 +26,18 @@ fn spare(number: usize) -> Recorder {
         current: true,
         label: Some(Busy::Idle),
         report: report(Busy::Idle, 30),
-        answer: report(Busy::Idle, 0),
+        response: report(Busy::Idle, 0),
         ..Default::default()
     }
 }
 
 fn busy(number: usize) -> Recorder {
-    Recorder { label: Some(Busy::Busy), report: report(Busy::Busy, 30), answer: report(Busy::Busy, 0), ..spare(number) }
+    Recorder {
+        label: Some(Busy::Busy),
+        report: report(Busy::Busy, 30),
+        response: report(Busy::Busy, 0),
+        ..spare(number)
+    }
 }
 
 fn starting(number: usize, ago: i64) -> Recorder {
@@ -42,13 +47,13 @@ fn starting(number: usize, ago: i64) -> Recorder {
         unready_since: Some(at(ago)),
         label: None,
         report: None,
-        answer: None,
+        response: None,
         ..spare(number)
     }
 }
 
 fn silent(number: usize) -> Recorder {
-    Recorder { report: report(Busy::Idle, 181), answer: None, ..spare(number) }
+    Recorder { report: report(Busy::Idle, 181), response: None, ..spare(number) }
 }
 
 fn state_of(recorder: &Recorder) -> RecorderState {
@@ -97,23 +102,23 @@ fn busy_recorder_is_isolated_and_replaced_up_to_the_maximum() {
 
 #[test]
 fn expired_exited_or_lost_recorder_is_deleted() {
-    let expired = Recorder { answer: report(Busy::Expired, 0), ..busy(0) };
+    let expired = Recorder { response: report(Busy::Expired, 0), ..busy(0) };
     assert_eq!(planned(1, 5, &[expired, spare(1)]), ["-x-0 Expired"]);
-    let by_webhook = Recorder { answer: None, report: report(Busy::Expired, 10), ..busy(0) };
+    let by_webhook = Recorder { response: None, report: report(Busy::Expired, 10), ..busy(0) };
     assert_eq!(planned(1, 5, &[by_webhook, spare(1)]), ["-x-0 Expired"]);
     for pod in [PodPhase::Succeeded, PodPhase::Failed] {
-        let ended = Recorder { pod, answer: None, unready_since: Some(at(5)), ..busy(0) };
+        let ended = Recorder { pod, response: None, unready_since: Some(at(5)), ..busy(0) };
         assert_eq!(planned(1, 5, &[ended, spare(1)]), ["-x-0 Ended"]);
     }
-    let gone = Recorder { lost: true, deleting: true, answer: None, ..busy(0) };
+    let gone = Recorder { lost: true, deleting: true, response: None, ..busy(0) };
     assert_eq!(planned(1, 5, &[gone, spare(1)]), ["-x-0 NodeGone"]);
-    let leaving = Recorder { deleting: true, answer: report(Busy::Expired, 0), ..busy(0) };
+    let leaving = Recorder { deleting: true, response: report(Busy::Expired, 0), ..busy(0) };
     assert_eq!(planned(1, 5, &[leaving, spare(1)]), nothing(), "the pod is already terminating");
 }
 
 #[test]
 fn unresponsive_busy_recorder_is_kept() {
-    let unresponsive = Recorder { report: report(Busy::Busy, 9999), answer: None, ..busy(0) };
+    let unresponsive = Recorder { report: report(Busy::Busy, 9999), response: None, ..busy(0) };
     assert_eq!(state_of(&unresponsive), RecorderState::Busy);
     // A pod may be not ready for a while before it is replaced, because the cause may be a full disk or a busy CPU.
     let unhealthy =
@@ -184,7 +189,7 @@ fn unhealthy_idle_recorder_is_not_a_spare() {
     let unhealthy = |created, ago| Recorder {
         created: at(created),
         unready_since: Some(at(ago)),
-        answer: Some(Report { healthy: Some(false), ..report(Busy::Idle, 0).unwrap() }),
+        response: Some(Report { healthy: Some(false), ..report(Busy::Idle, 0).unwrap() }),
         ..spare(0)
     };
     assert_eq!(state_of(&unhealthy(100, 100)), RecorderState::Starting);
@@ -233,7 +238,7 @@ fn outdated_spares_are_replaced_one_at_a_time_and_busy_recorders_are_kept() {
 
 #[test]
 fn disabled_launching_only_deletes_finished_recorders() {
-    let all = [Recorder { answer: report(Busy::Expired, 0), ..busy(0) }, spare(1), spare(2)];
+    let all = [Recorder { response: report(Busy::Expired, 0), ..busy(0) }, spare(1), spare(2)];
     let (states, tally) = classify_all(&all, now());
     let rules = Rules { desired: 9, max: 9, launch: false, protect_until: None };
     let deleted = |rules: &Rules| {
@@ -254,7 +259,7 @@ fn outdated_spare_outlasts_a_replacement_that_never_starts() {
 
 #[test]
 fn spare_on_a_lost_or_cordoned_node_is_replaced_at_once() {
-    let lost = Recorder { unreachable: true, answer: None, ..spare(0) };
+    let lost = Recorder { unreachable: true, response: None, ..spare(0) };
     assert_eq!(planned(1, 1, &[lost]), ["+x-1"]);
     assert_eq!(planned(1, 1, &[Recorder { unreachable: true, ..spare(0) }]), nothing(), "it still responds");
 

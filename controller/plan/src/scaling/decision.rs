@@ -73,7 +73,7 @@ impl<'a> DecisionBuilder<'a> {
         options.min = options.min.max(0);
         options.max = options.max.max(options.min);
 
-        let before = input.memory.desired.unwrap_or_else(|| input.count.clamp(options.min, options.max));
+        let before = input.state.desired.unwrap_or_else(|| input.count.clamp(options.min, options.max));
         Self {
             input,
             active,
@@ -81,7 +81,7 @@ impl<'a> DecisionBuilder<'a> {
             before,
             desired: before,
             ramp_count: None,
-            state: input.memory.clone(),
+            state: input.state.clone(),
             moved: None,
             periods: Vec::new(),
             reason: None,
@@ -115,11 +115,11 @@ impl<'a> DecisionBuilder<'a> {
         };
 
         let from = self.desired;
-        self.state.edge = None;
+        self.state.ramp = None;
         let over = if to < from { self.smooth() } else { None };
         let effect = match over {
             Some(over) => {
-                self.state.edge = Some((from, self.input.now));
+                self.state.ramp = Some((from, self.input.now));
                 format!("from {from} down to {to} within {}", crate::format_duration(over))
             }
             None if to == from => format!("unchanged at {to}"),
@@ -137,12 +137,12 @@ impl<'a> DecisionBuilder<'a> {
 
     /// Applies an operator's override, unless it has been applied before.
     fn apply_override(&mut self) {
-        let Some((count, override_id)) = &self.input.model.word else { return };
-        if self.state.heard.as_ref() == Some(override_id) {
+        let Some((count, override_id)) = &self.input.model.count_override else { return };
+        if self.state.applied_override.as_ref() == Some(override_id) {
             return;
         }
 
-        self.state.heard = Some(override_id.clone());
+        self.state.applied_override = Some(override_id.clone());
         self.cancel_ramp();
 
         let from = self.desired;
@@ -152,7 +152,7 @@ impl<'a> DecisionBuilder<'a> {
             text.push_str(&format!(", limited to between {} and {}", self.options.min, self.options.max));
         }
 
-        self.moved(ScaleCause::Word, to, text.clone());
+        self.moved(ScaleCause::Override, to, text.clone());
         self.reason = Some(text.clone());
         self.note("DesiredTaken", &format!("{text}: from {from} to {to}"));
         self.start_grace_period();
@@ -160,12 +160,12 @@ impl<'a> DecisionBuilder<'a> {
 
     /// Advances a running ramp.
     fn advance_ramp(&mut self) {
-        if let Some((from, since)) = self.state.edge {
+        if let Some((from, since)) = self.state.ramp {
             let to = self.clamp_to_bounds(self.scheduled_count().or(self.state.base).unwrap_or(self.options.max));
             self.ramp_count =
                 self.smooth().and_then(|over| schedule::ramp_count_at(from, to, since, over, self.input.now));
             if self.ramp_count.is_none() {
-                self.state.edge = None;
+                self.state.ramp = None;
             }
 
             let level = self.ramp_count.unwrap_or(to);
@@ -174,7 +174,7 @@ impl<'a> DecisionBuilder<'a> {
             }
         }
 
-        if self.state.edge.is_none() && self.scheduled_count().is_none() {
+        if self.state.ramp.is_none() && self.scheduled_count().is_none() {
             // `base` is the desired count from before the scheduled period. It has been restored by now, or is no
             // longer needed.
             self.state.base = None;
@@ -218,7 +218,7 @@ impl<'a> DecisionBuilder<'a> {
 
     /// Cancels the ramp, because an override or a load-based scale-up takes precedence over the schedule.
     fn cancel_ramp(&mut self) {
-        self.state.edge = None;
+        self.state.ramp = None;
         self.ramp_count = None;
         if self.scheduled_count().is_none() {
             self.state.base = None;
@@ -274,7 +274,7 @@ impl<'a> DecisionBuilder<'a> {
         Decision {
             desired: self.desired,
             options: self.options,
-            memory: self.state,
+            state: self.state,
             why: self.reason.unwrap_or_else(|| "unchanged".to_owned()),
             change,
             notes: self.notes,

@@ -26,13 +26,13 @@ pub enum LoadDecision {
     /// Wait, because instances are still being created or removed.
     Wait,
     /// The group has no instances, so there is no load to evaluate.
-    Nobody,
+    NoInstances,
 }
 
 /// Applies jitsi-autoscaler's load-based scaling rule. `values` holds the metric's value for each period, newest first,
 /// for at least as many periods as `options` require.
 #[must_use]
-pub fn verdict(
+pub fn decide_by_load(
     options: &Options,
     basis: Basis,
     desired: i32,
@@ -42,7 +42,7 @@ pub fn verdict(
     empty: Empty,
 ) -> LoadDecision {
     if count == 0 {
-        return LoadDecision::Nobody;
+        return LoadDecision::NoInstances;
     }
     if desired != count {
         return LoadDecision::Wait;
@@ -84,28 +84,28 @@ mod tests {
     use super::*;
     use crate::scaling::testing::bridges;
 
-    /// Returns the verdict for a group with 2 of at most 5 instances.
-    fn verdict_for(values: &[Option<f64>], empty: Empty) -> LoadDecision {
+    /// Returns the decision for a group with 2 of at most 5 instances.
+    fn decision_for(values: &[Option<f64>], empty: Empty) -> LoadDecision {
         let options = Options { min: 1, max: 5, down_periods: 3, ..bridges().options };
-        verdict(&options, Basis::Stress, 2, 2, values, false, empty)
+        decide_by_load(&options, Basis::Stress, 2, 2, values, false, empty)
     }
 
     #[test]
     fn empty_periods_cause_scale_down_only_when_treated_as_zero() {
         let outage = [None, None, None];
-        assert_eq!(verdict_for(&outage, Empty::Unknown), LoadDecision::Stay);
-        assert_eq!(verdict_for(&outage, Empty::Zero), LoadDecision::Down(1));
+        assert_eq!(decision_for(&outage, Empty::Unknown), LoadDecision::Stay);
+        assert_eq!(decision_for(&outage, Empty::Zero), LoadDecision::Down(1));
         let mixed = [Some(0.1), None, Some(0.1)];
-        assert_eq!(verdict_for(&mixed, Empty::Unknown), LoadDecision::Stay);
-        assert_eq!(verdict_for(&mixed, Empty::Zero), LoadDecision::Down(1));
+        assert_eq!(decision_for(&mixed, Empty::Unknown), LoadDecision::Stay);
+        assert_eq!(decision_for(&mixed, Empty::Zero), LoadDecision::Down(1));
     }
 
     #[test]
     fn too_few_periods_cause_no_scaling() {
-        assert_eq!(verdict_for(&[Some(0.9)], Empty::Unknown), LoadDecision::Stay);
-        assert_eq!(verdict_for(&[Some(0.1), Some(0.1)], Empty::Unknown), LoadDecision::Stay);
+        assert_eq!(decision_for(&[Some(0.9)], Empty::Unknown), LoadDecision::Stay);
+        assert_eq!(decision_for(&[Some(0.1), Some(0.1)], Empty::Unknown), LoadDecision::Stay);
         assert_eq!(
-            verdict_for(&[Some(0.9), Some(0.9)], Empty::Unknown),
+            decision_for(&[Some(0.9), Some(0.9)], Empty::Unknown),
             LoadDecision::Up(3),
             "a scale-up needs two periods"
         );

@@ -57,9 +57,9 @@ prop_compose! {
     /// Generates a group with an optional schedule, spares and override.
     fn any_group()(
         model in group(), schedule in schedule(), spares in option::of(0..4),
-        word in option::of((0..20, Just("two".to_owned()))),
+        count_override in option::of((0..20, Just("two".to_owned()))),
     ) -> GroupModel {
-        GroupModel { schedule, spares, word, ..model }
+        GroupModel { schedule, spares, count_override, ..model }
     }
 }
 
@@ -99,7 +99,7 @@ fn schedule() -> impl Strategy<Value = Option<ScheduleSpec>> {
     }))
 }
 
-fn memory() -> impl Strategy<Value = ScalingState> {
+fn state() -> impl Strategy<Value = ScalingState> {
     let time = || (-2000_i64..2000).prop_map(seconds);
     (
         option::of(0..15),
@@ -109,26 +109,26 @@ fn memory() -> impl Strategy<Value = ScalingState> {
         option::of(0..15),
         option::of((0..15, time())),
     )
-        .prop_map(|(desired, heard, grace_until, period, base, edge)| ScalingState {
+        .prop_map(|(desired, applied_override, grace_until, period, base, ramp)| ScalingState {
             period_options: None,
             desired,
-            heard,
+            applied_override,
             grace_until,
             period,
             base,
-            edge,
+            ramp,
         })
 }
 
 fn decide_with(
     model: &GroupModel,
-    memory: &ScalingState,
+    state: &ScalingState,
     count: i32,
     busy: i32,
     samples: &[Sample],
     now: Timestamp,
 ) -> Decision {
-    decide_unguarded(&ScalingInput { model, step: Step::Fixed, memory, count, busy, samples, now })
+    decide_unguarded(&ScalingInput { model, step: Step::Fixed, state, count, busy, samples, now })
 }
 
 /// Returns a state in which only load can change the count: within bounds, and with no override, period or grace
@@ -142,9 +142,9 @@ proptest! {
 
     #[test]
     fn desired_count_stays_within_bounds(
-        model in any_group(), memory in memory(), count in 0..15, busy in 0..15, samples in samples(),
+        model in any_group(), state in state(), count in 0..15, busy in 0..15, samples in samples(),
     ) {
-        let decision = decide_with(&model, &memory, count, busy, &samples, now());
+        let decision = decide_with(&model, &state, count, busy, &samples, now());
         prop_assert!(decision.options.min <= decision.desired && decision.desired <= decision.options.max, "{decision:?}");
         // Only a schedule can change the effective maximum, through a period's options or a ramp.
         if model.schedule.is_none() {
@@ -162,7 +162,7 @@ proptest! {
         thresholds in (any::<f64>(), any::<f64>()),
         (period, periods) in (any::<u64>(), any::<u32>()),
         grace in any::<u64>(),
-        memory in memory(),
+        state in state(),
         count in any::<i32>(),
         busy in any::<i32>(),
         samples in samples(),
@@ -179,7 +179,7 @@ proptest! {
             down_periods: periods,
         };
         model.grace = Duration::from_secs(grace);
-        let decision = decide_with(&model, &memory, count, busy, &samples, now());
+        let decision = decide_with(&model, &state, count, busy, &samples, now());
         prop_assert!(decision.desired >= 0 && decision.desired <= 15.max(decision.options.max));
     }
 
@@ -187,15 +187,15 @@ proptest! {
     fn higher_load_never_lowers_the_desired_count(
         model in group(), desired in 0..12, samples in samples(), more in vec(0.0..0.5, 200), behind in 0..2,
     ) {
-        let memory = settled(&model, desired);
-        let count = memory.desired.unwrap() - behind;
+        let state = settled(&model, desired);
+        let count = state.desired.unwrap() - behind;
         let busier: Vec<_> = samples
             .iter()
             .zip(&more)
             .map(|(sample, more)| Sample { value: sample.value + more, ..sample.clone() })
             .collect();
-        let calm = decide_with(&model, &memory, count, 0, &samples, now()).desired;
-        let busy = decide_with(&model, &memory, count, 0, &busier, now()).desired;
+        let calm = decide_with(&model, &state, count, 0, &samples, now()).desired;
+        let busy = decide_with(&model, &state, count, 0, &busier, now()).desired;
         match model.basis {
             Basis::Stress => prop_assert!(busy >= calm, "{calm} to {busy}"),
             // Higher availability means more idle instances.
@@ -207,10 +207,10 @@ proptest! {
     fn load_changes_nothing_during_the_grace_period(
         model in group(), desired in 0..12, samples in samples(), left in 1_i64..1000,
     ) {
-        let memory = ScalingState { grace_until: Some(seconds(left)), ..settled(&model, desired) };
-        let count = memory.desired.unwrap();
-        let decision = decide_with(&model, &memory, count, 0, &samples, now());
-        prop_assert_eq!((decision.desired, decision.change, &decision.memory), (count, None, &memory));
+        let state = ScalingState { grace_until: Some(seconds(left)), ..settled(&model, desired) };
+        let count = state.desired.unwrap();
+        let decision = decide_with(&model, &state, count, 0, &samples, now());
+        prop_assert_eq!((decision.desired, decision.change, &decision.state), (count, None, &state));
     }
 
     #[test]
@@ -219,9 +219,9 @@ proptest! {
         let length = i64::try_from(model.options.period.as_secs()).unwrap();
         let samples: Vec<_> =
             samples.into_iter().filter(|sample| sample.at <= seconds(-length * silent)).collect();
-        let memory = settled(&model, desired);
-        let count = memory.desired.unwrap();
-        prop_assert_eq!(decide_with(&model, &memory, count, 0, &samples, now()).desired, count);
+        let state = settled(&model, desired);
+        let count = state.desired.unwrap();
+        prop_assert_eq!(decide_with(&model, &state, count, 0, &samples, now()).desired, count);
     }
 
     #[test]
@@ -231,45 +231,45 @@ proptest! {
         // Some instances do not report, and all others report the same value.
         model.basis = Basis::Stress;
         model.options.max = model.options.max.max(desired);
-        let memory = settled(&model, desired);
-        let count = memory.desired.unwrap();
+        let state = settled(&model, desired);
+        let count = state.desired.unwrap();
         let report = |instances: i32| -> Vec<Sample> {
             let each = |instance: i32| (0..400).map(move |age| Sample {
                 instance: instance.to_string(), at: seconds(-age), value: level,
             });
             (0..instances).flat_map(each).collect()
         };
-        let all = decide_with(&model, &memory, count, 0, &report(count), now()).desired;
-        let some = decide_with(&model, &memory, count, 0, &report((count - silent).max(0)), now()).desired;
+        let all = decide_with(&model, &state, count, 0, &report(count), now()).desired;
+        let some = decide_with(&model, &state, count, 0, &report((count - silent).max(0)), now()).desired;
         prop_assert!(some >= all.min(count), "{all} and {some} of {count}");
     }
 
     #[test]
     fn repeated_decisions_reach_a_fixed_point(
-        model in any_group(), memory in memory(), count in 0..15, busy in 0..15, samples in samples(),
+        model in any_group(), state in state(), count in 0..15, busy in 0..15, samples in samples(),
     ) {
-        let mut memory = memory;
+        let mut state = state;
         // The first decision applies the schedule and the override, and the second applies the load.
         for _ in 0..2 {
-            memory = decide_with(&model, &memory, count, busy, &samples, now()).memory;
+            state = decide_with(&model, &state, count, busy, &samples, now()).state;
         }
-        let third = decide_with(&model, &memory, count, busy, &samples, now());
-        prop_assert_eq!((&third.memory, &third.change), (&memory, &None));
+        let third = decide_with(&model, &state, count, busy, &samples, now());
+        prop_assert_eq!((&third.state, &third.change), (&state, &None));
         prop_assert!(third.notes.is_empty());
     }
 
     #[test]
     fn new_leader_makes_the_same_decision(
-        mut model in group(), schedule in schedule(), memory in memory(), count in 0..15, samples in samples(),
+        mut model in group(), schedule in schedule(), state in state(), count in 0..15, samples in samples(),
     ) {
         model.schedule = schedule;
-        let old = decide_with(&model, &memory, count, 0, &samples, now());
+        let old = decide_with(&model, &state, count, 0, &samples, now());
         let mut status = GroupStatus::default();
-        write_state(&old.memory, &mut status);
+        write_state(&old.state, &mut status);
         let later = seconds(30);
         prop_assert_eq!(
             decide_with(&model, &read_state(&status), count, 0, &samples, later),
-            decide_with(&model, &old.memory, count, 0, &samples, later)
+            decide_with(&model, &old.state, count, 0, &samples, later)
         );
     }
 }

@@ -47,8 +47,8 @@ pub(super) struct Target {
 /// Returns the count that the load needs, if it has been above `desired` in the last two polls.
 pub(super) fn scale_up(input: &ScalingInput<'_>, options: &Options, desired: i32) -> Option<Target> {
     let interval = (options.period / 6).max(MIN_INTERVAL);
-    let (polled_at, last) = last_poll(input, interval, input.now)?;
-    let (_, previous) = last_poll(input, interval, polled_at.checked_sub(interval).ok()?)?;
+    let (polled_at, last) = load_at_last_poll(input, interval, input.now)?;
+    let (_, previous) = load_at_last_poll(input, interval, polled_at.checked_sub(interval).ok()?)?;
 
     let periods = vec![last, previous];
     let total = totals(&periods, 0)?.into_iter().reduce(f64::min)?;
@@ -66,7 +66,7 @@ pub(super) fn scale_up(input: &ScalingInput<'_>, options: &Options, desired: i32
 }
 
 /// Returns the time of the last poll that was not after `until`, and the load in the `interval` that it ends.
-fn last_poll(input: &ScalingInput<'_>, interval: Duration, until: Timestamp) -> Option<(Timestamp, Period)> {
+fn load_at_last_poll(input: &ScalingInput<'_>, interval: Duration, until: Timestamp) -> Option<(Timestamp, Period)> {
     let at = input.samples.iter().map(|sample| sample.at).filter(|at| *at <= until).max()?;
     if elapsed(at, until) > MAX_REPORT_AGE {
         return None;
@@ -139,10 +139,10 @@ mod tests {
 
         let model = &GroupModel { options: Options { min: 1, max: 20, ..bridges().options }, ..bridges() };
         let grace_until = has_grace.then(|| time(NOW + 60));
-        let memory = &ScalingState { desired: Some(desired), grace_until, ..ScalingState::default() };
+        let state = &ScalingState { desired: Some(desired), grace_until, ..ScalingState::default() };
         let busy = desired - running;
 
-        decide(&ScalingInput { model, step, memory, count: desired, busy, samples: &samples, now: time(NOW) }).desired
+        decide(&ScalingInput { model, step, state, count: desired, busy, samples: &samples, now: time(NOW) }).desired
     }
 
     #[test]
@@ -172,11 +172,11 @@ mod tests {
             let time = |age| Timestamp::from_second(NOW - age).unwrap();
             let samples: Vec<_> =
                 ages.iter().map(|age| Sample { instance: "a".to_owned(), at: time(*age), value: 1.5 }).collect();
-            let memory = &ScalingState { desired: Some(2), ..ScalingState::default() };
+            let state = &ScalingState { desired: Some(2), ..ScalingState::default() };
             let input = ScalingInput {
                 model: &bridges(),
                 step: Step::Proportional,
-                memory,
+                state,
                 count: 2,
                 busy: 0,
                 samples: &samples,

@@ -44,7 +44,7 @@ impl Samples {
 
         ring.insert(position.map_or(0, |index| index + 1), (at, value));
         if ring.len() > MAX_SAMPLES_PER_INSTANCE {
-            thin(ring);
+            downsample(ring);
         }
         true
     }
@@ -108,7 +108,7 @@ pub fn retention(model: &GroupModel) -> Duration {
 
 /// Reduces an instance's samples by one, by dropping the sample whose neighbours are closest together in time. Unlike
 /// dropping the oldest sample, this keeps the whole time span evenly covered.
-fn thin(ring: &mut VecDeque<(Timestamp, f64)>) {
+fn downsample(ring: &mut VecDeque<(Timestamp, f64)>) {
     let gap = |index: &usize| ring[index + 1].0.duration_since(ring[index - 1].0);
     if let Some(index) = (1..ring.len().saturating_sub(1)).min_by_key(gap) {
         ring.remove(index);

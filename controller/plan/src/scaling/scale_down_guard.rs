@@ -15,7 +15,7 @@ use crate::Note;
 /// Decides the group's desired number of instances. Bridges and Jigasi scale down only as far as the remaining instances
 /// can carry the load.
 ///
-/// The caller must store [`Decision::memory`] in the status ([`super::write_state`]) before applying the count.
+/// The caller must store [`Decision::state`] in the status ([`super::write_state`]) before applying the count.
 #[must_use]
 pub fn decide(input: &ScalingInput<'_>) -> Decision {
     let mut decision = decide_unguarded(input);
@@ -51,7 +51,7 @@ pub fn decide(input: &ScalingInput<'_>) -> Decision {
         decision.notes.push(Note::normal("ScaledDown", text));
         change.to = to;
         decision.desired = to;
-        decision.memory.desired = Some(to);
+        decision.state.desired = Some(to);
     }
 
     decision
@@ -79,9 +79,9 @@ mod tests {
                 })
             })
             .collect();
-        let memory = ScalingState { desired: Some(count), ..ScalingState::default() };
+        let state = ScalingState { desired: Some(count), ..ScalingState::default() };
         let input =
-            ScalingInput { model, step: Step::Fixed, memory: &memory, count, busy: 0, samples: &samples, now: now() };
+            ScalingInput { model, step: Step::Fixed, state: &state, count, busy: 0, samples: &samples, now: now() };
         (decide_unguarded(&input), decide(&input))
     }
 
@@ -98,7 +98,7 @@ mod tests {
         let model = model(0.6, 0.3, 1);
         let (unguarded, guarded) = decide_both(&model, 2, 0.29);
         assert_eq!((unguarded.desired, guarded.desired), (1, 2));
-        assert_eq!((&guarded.change, guarded.memory.grace_until, guarded.notes.len()), (&None, None, 0));
+        assert_eq!((&guarded.change, guarded.state.grace_until, guarded.notes.len()), (&None, None, 0));
         assert!(guarded.why.contains("0.290 on 2 pods would become 0.580 on 1"), "{}", guarded.why);
         // At slightly lower stress the scale-down happens. With three or more bridges, the guard never blocks it.
         for (count, stress) in [(2, 0.26), (3, 0.29), (10, 0.29)] {
@@ -111,11 +111,11 @@ mod tests {
     #[test]
     fn guard_reduces_the_scale_down_step() {
         let (unguarded, guarded) = decide_both(&model(0.6, 0.3, 5), 6, 0.25);
-        assert_eq!((unguarded.desired, guarded.desired, guarded.memory.desired), (1, 3, Some(3)));
+        assert_eq!((unguarded.desired, guarded.desired, guarded.state.desired), (1, 3, Some(3)));
         assert_eq!(guarded.change.as_ref().map(|change| (change.from, change.to)), Some((6, 3)));
         let texts: Vec<_> = guarded.notes.iter().map(|note| note.text.as_str()).collect();
         assert!(texts.len() == 1 && texts[0].ends_with("from 6 to 3"), "{texts:?}");
-        assert_eq!(guarded.memory.grace_until, unguarded.memory.grace_until);
+        assert_eq!(guarded.state.grace_until, unguarded.state.grace_until);
     }
 
     #[test]

@@ -12,28 +12,28 @@ use super::ScalingState;
 pub fn read_state(status: &GroupStatus) -> ScalingState {
     ScalingState {
         desired: Some(status.desired),
-        heard: status.heard.clone(),
+        applied_override: status.heard.clone(),
         grace_until: status.grace_until.as_deref().and_then(|text| text.parse().ok()),
         period: status.period.clone(),
         period_options: status.period_options.clone(),
         base: status.base,
-        edge: status.edge.as_deref().and_then(edge),
+        ramp: status.edge.as_deref().and_then(parse_ramp),
     }
 }
 
 /// Writes the scaling state into a status, and leaves its other fields unchanged.
 pub fn write_state(state: &ScalingState, status: &mut GroupStatus) {
     status.desired = state.desired.unwrap_or_default();
-    status.heard.clone_from(&state.heard);
+    status.heard.clone_from(&state.applied_override);
     status.grace_until = state.grace_until.map(|time| time.to_string());
     status.period.clone_from(&state.period);
     status.period_options.clone_from(&state.period_options);
     status.base = state.base;
-    status.edge = state.edge.map(|(from, since)| format!("{from} {since}"));
+    status.edge = state.ramp.map(|(from, since)| format!("{from} {since}"));
 }
 
 /// Parses a ramp's starting count and time, such as `5 2026-11-21T08:00:00Z`.
-fn edge(text: &str) -> Option<(i32, Timestamp)> {
+fn parse_ramp(text: &str) -> Option<(i32, Timestamp)> {
     let (from, since) = text.split_once(' ')?;
     Some((from.parse().ok()?, since.parse().ok()?))
 }
@@ -47,12 +47,12 @@ mod tests {
     fn full() -> ScalingState {
         ScalingState {
             desired: Some(4),
-            heard: Some("2026-11-21T08:00:00.123Z".to_owned()),
+            applied_override: Some("2026-11-21T08:00:00.123Z".to_owned()),
             grace_until: Some("2026-11-21T08:08:00Z".parse().unwrap()),
             period: Some("work day".to_owned()),
             period_options: Some(r#"{"minDesired":2}"#.to_owned()),
             base: Some(2),
-            edge: Some((5, "2026-11-21T08:00:00.5Z".parse().unwrap())),
+            ramp: Some((5, "2026-11-21T08:00:00.5Z".parse().unwrap())),
         }
     }
 

@@ -32,7 +32,7 @@ pub(crate) fn bridges() -> GroupModel {
         grace_until: None,
         protected: Duration::from_secs(600),
         protect_launches_until: None,
-        word: None,
+        count_override: None,
         schedule: None,
     }
 }

@@ -18,7 +18,7 @@ use serde::Deserialize;
 use super::{
     Basis, GroupModel, Options, Sample, ScaleCause, ScalingInput, ScalingState,
     decision::decide_unguarded,
-    load::{Empty, LoadDecision, verdict},
+    load::{Empty, LoadDecision, decide_by_load},
     periods::periods,
     schedule::overlay,
     testing::bridges,
@@ -99,8 +99,8 @@ impl ReferenceScaler {
             return "grace";
         }
         let (outcome, desired) =
-            match verdict(options, basis, self.desired, count, values, vector.inhibit_scale_down, Empty::Zero) {
-                LoadDecision::Nobody => return "nobody",
+            match decide_by_load(options, basis, self.desired, count, values, vector.inhibit_scale_down, Empty::Zero) {
+                LoadDecision::NoInstances => return "nobody",
                 LoadDecision::Wait => return "wait",
                 LoadDecision::Stay => return "stay",
                 LoadDecision::Up(desired) => ("up", desired),
@@ -173,18 +173,18 @@ fn run(vector: &Vector) -> Vec<String> {
         let ours = decide_unguarded(&ScalingInput {
             model: &model,
             step: super::Step::Fixed,
-            memory: &state,
+            state: &state,
             count,
             busy: 0,
             samples: &samples,
             now,
         });
-        state = ours.memory.clone();
+        state = ours.state.clone();
         let outcome = match ours.change.as_ref().map(|change| change.by) {
             Some(ScaleCause::Up) => "up",
             Some(ScaleCause::Down) => "down",
             Some(ScaleCause::Bounds) => "bounds",
-            Some(ScaleCause::Schedule | ScaleCause::Word) => "another",
+            Some(ScaleCause::Schedule | ScaleCause::Override) => "another",
             None => "none",
         };
         let wanted = match &step.ours {

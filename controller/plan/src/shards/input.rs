@@ -138,7 +138,7 @@ impl Shard {
 
 /// Desired state of a Jitsi's shards.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Wanted {
+pub struct DesiredShards {
     /// Desired number of active shards.
     pub shards: usize,
     /// Number of additional standby shards, or `None` without autoscaling.

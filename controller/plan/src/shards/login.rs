@@ -13,7 +13,7 @@ const CAPACITY_TIMEOUT: Duration = Duration::from_secs(15);
 impl<'a> Selection<'a> {
     /// Returns the shard to restart with the new login.
     pub(super) fn to_restart(&self, shards: &[Shard]) -> Option<&'a Shard> {
-        let does_not_fit = |new: &&Shard| new.awaits_room() && new.lacks_capacity_for >= Some(CAPACITY_TIMEOUT);
+        let does_not_fit = |new: &&Shard| new.awaits_capacity() && new.lacks_capacity_for >= Some(CAPACITY_TIMEOUT);
         // One restart is enough if the new spec works. If it does not, another one would only break a second shard.
         let has_new_login =
             |shard: &Shard| shard.announced && !shard.has_changed_login && (self.keeps(shard) || !shard.health.works());

@@ -7,7 +7,7 @@ use controller_api::{
 };
 use jiff::Timestamp;
 
-use super::{Health, Shard, Wanted};
+use super::{DesiredShards, Health, Shard};
 use crate::{elapsed, recording::Recording, verdict::ShardVerdict};
 
 /// The `reason` of the condition `SignallingAvailable` when Prosody or Jicofo has failed on an unreachable node.
@@ -139,8 +139,8 @@ impl Shard {
 
     /// Returns whether the shard can be updated in place, because the update interrupts no conference or because graceful
     /// upgrades are disabled. A copy keeps the spec that is known to work.
-    pub(super) fn is_updatable(&self, wanted: Wanted) -> bool {
-        self.current || wanted.at_once || (!self.announced && !self.is_copy)
+    pub(super) fn is_updatable(&self, desired: DesiredShards) -> bool {
+        self.current || desired.at_once || (!self.announced && !self.is_copy)
     }
 
     /// Returns whether this shard may take the place of `old` as far as recording is concerned. Only an ordinary upgrade
@@ -157,11 +157,11 @@ impl Shard {
     /// Returns whether a new shard must replace this one. A shard that was never announced to the proxies can simply be
     /// updated or evicted.
     #[must_use]
-    pub fn needs_replacement(&self, wanted: Wanted) -> bool {
+    pub fn needs_replacement(&self, desired: DesiredShards) -> bool {
         // A draining shard is not updated, so it would return to service with its old login settings.
         let must_not_return = self.has_outdated_login && self.is_leaving();
 
-        !self.is_updatable(wanted)
+        !self.is_updatable(desired)
             || must_not_return
             || (self.cordoned && self.announced)
             || self.health == Health::Lost

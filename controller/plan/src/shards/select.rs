@@ -2,7 +2,7 @@
 
 use std::{cmp::Reverse, time::Duration};
 
-use super::{Health, Shard, Wanted, standby, successor};
+use super::{DesiredShards, Health, Shard, standby, successor};
 
 /// The role of each shard in one plan. Shards without a role continue to drain or to stand by.
 #[derive(Default)]
@@ -27,24 +27,24 @@ pub(super) struct Selection<'a> {
 }
 
 impl<'a> Selection<'a> {
-    pub(super) fn new(wanted: Wanted, shards: &'a [Shard], proxy_wait: Option<Duration>) -> Self {
+    pub(super) fn new(desired: DesiredShards, shards: &'a [Shard], proxy_wait: Option<Duration>) -> Self {
         let mut ranked: Vec<_> = shards.iter().filter(|shard| !shard.deleting).collect();
-        ranked.sort_by_cached_key(|shard| target_rank(shard, wanted, shards));
+        ranked.sort_by_cached_key(|shard| target_rank(shard, desired, shards));
 
-        let targets = ranked.iter().filter(|shard| !shard.needs_replacement(wanted)).take(wanted.shards);
+        let targets = ranked.iter().filter(|shard| !shard.needs_replacement(desired)).take(desired.shards);
         let mut selection = Self { targets: targets.copied().collect(), ..Self::default() };
 
         ranked.retain(|shard| !selection.keeps(shard));
-        ranked.sort_by_cached_key(|shard| interim_rank(shard, wanted, shards));
+        ranked.sort_by_cached_key(|shard| interim_rank(shard, desired, shards));
         for shard in ranked.iter().filter(|shard| shard.active()) {
-            if selection.still_needs(shard, wanted) {
+            if selection.still_needs(shard, desired) {
                 selection.interim.push(shard);
             } else {
                 selection.surplus.push(shard);
             }
         }
 
-        selection.needs_fallback = wanted.shards > 0 && !selection.kept().any(|shard| shard.health.works());
+        selection.needs_fallback = desired.shards > 0 && !selection.kept().any(|shard| shard.health.works());
         if selection.needs_fallback {
             selection.fallback = ranked.into_iter().find(|shard| shard.health.works() && !shard.has_outdated_login);
         }
@@ -55,16 +55,16 @@ impl<'a> Selection<'a> {
         }
 
         if selection.must_yield(proxy_wait) || selection.is_restart_displaced() {
-            selection.make_room_for_meetings();
+            selection.free_capacity_for_meetings();
             return selection;
         }
 
-        selection.make_room(wanted, shards);
+        selection.free_capacity(desired, shards);
 
-        let surge_left = selection.surge_left(wanted, shards);
-        match successor::original(wanted, shards) {
-            Some(original) => selection.to_copy = vec![original; selection.missing_copies(wanted).min(surge_left)],
-            None => selection.to_create = selection.missing(wanted, shards).min(surge_left),
+        let surge_left = selection.surge_left(desired, shards);
+        match successor::original(desired, shards) {
+            Some(original) => selection.to_copy = vec![original; selection.missing_copies(desired).min(surge_left)],
+            None => selection.to_create = selection.missing(desired, shards).min(surge_left),
         }
         selection
     }
@@ -79,7 +79,7 @@ impl<'a> Selection<'a> {
     }
 
     /// Returns whether an active shard is still needed, given the higher-ranked shards that have been selected so far.
-    fn still_needs(&self, shard: &Shard, wanted: Wanted) -> bool {
+    fn still_needs(&self, shard: &Shard, desired: DesiredShards) -> bool {
         let serving = || self.kept().filter(|kept| kept.health == Health::Serving);
         let must_leave_node = shard.interrupted && serving().any(|kept| !kept.urgent);
         let has_superseded_login = shard.has_changed_login && serving().any(|kept| !kept.has_changed_login);
@@ -96,27 +96,27 @@ impl<'a> Selection<'a> {
             _ if shard.is_copy => serving().filter(|kept| !kept.cordoned && kept.records_like(shard)).count(),
             _ => serving().filter(|kept| kept.records_like(shard)).count(),
         };
-        alternatives < wanted.shards
+        alternatives < desired.shards
     }
 
     /// Returns the number of shards to create now. This excludes replacements that must wait for an earlier replacement
     /// to finish.
-    fn missing(&self, wanted: Wanted, shards: &[Shard]) -> usize {
+    fn missing(&self, desired: DesiredShards, shards: &[Shard]) -> usize {
         if self.is_deadlocked() {
             return 0;
         }
 
-        let missing_targets = wanted.shards - self.targets.len();
+        let missing_targets = desired.shards - self.targets.len();
         if missing_targets == 0 {
             // A spare is created as an active shard. A later plan finds it surplus and puts it on standby, long before
             // it is ready.
             let has_only_targets =
                 shards.iter().all(|shard| shard.active() == self.keeps(shard)) && self.interim.is_empty();
-            return if has_only_targets { standby::missing(wanted, shards) } else { 0 };
+            return if has_only_targets { standby::missing(desired, shards) } else { 0 };
         }
 
         let staying = self.kept().filter(|shard| !shard.is_urgent()).count();
-        let shortage = wanted.shards.saturating_sub(staying);
+        let shortage = desired.shards.saturating_sub(staying);
 
         // A changed login waits for no other replacement. Its first shard is still created alone, because several could
         // share the cluster's free capacity so that none of them starts.
@@ -130,27 +130,27 @@ impl<'a> Selection<'a> {
         let occupies_surge = |shard: &Shard| self.keeps(shard) || !shard.standby && (shard.cordoned || !has_cordon);
         let existing = shards.iter().filter(|shard| !shard.is_urgent() && occupies_surge(shard)).count();
 
-        let surge = if self.awaits_room() { 0 } else { (wanted.shards + 1).saturating_sub(existing) };
+        let surge = if self.awaits_capacity() { 0 } else { (desired.shards + 1).saturating_sub(existing) };
         missing_targets.min(shortage.max(surge))
     }
 
     /// Returns the number of shards that are missing if those with the current template do not count.
-    fn missing_copies(&self, wanted: Wanted) -> usize {
+    fn missing_copies(&self, desired: DesiredShards) -> usize {
         let is_staying = |shard: &&Shard| {
             let must_go = shard.health == Health::Lost || shard.cordoned || shard.is_refused;
             !shard.current && !must_go
         };
 
         // A copy must not take back the room that a shard has made.
-        let given_up = usize::from(wanted.shards > 1 && self.awaits_room());
-        wanted.shards.saturating_sub(self.kept().filter(is_staying).count() + given_up)
+        let given_up = usize::from(desired.shards > 1 && self.awaits_capacity());
+        desired.shards.saturating_sub(self.kept().filter(is_staying).count() + given_up)
     }
 
     /// Returns how many more shards may be created before the total reaches twice the desired number (including spares)
     /// plus one. This limits urgent replacements, which may land on nodes that fail too. Shards in an ordinary drain
     /// are not counted, because a drain can last for hours.
-    fn surge_left(&self, wanted: Wanted, shards: &[Shard]) -> usize {
-        let limit = 2 * (wanted.shards + wanted.spares.unwrap_or(0)) + 1;
+    fn surge_left(&self, desired: DesiredShards, shards: &[Shard]) -> usize {
+        let limit = 2 * (desired.shards + desired.spares.unwrap_or(0)) + 1;
         let counted = shards.iter().filter(|shard| shard.active() || shard.is_urgent() || self.keeps(shard));
 
         limit.saturating_sub(counted.count())
@@ -158,28 +158,28 @@ impl<'a> Selection<'a> {
 }
 
 /// Returns a sort key that puts the shards most worth keeping first.
-fn target_rank(shard: &Shard, wanted: Wanted, all: &[Shard]) -> impl Ord + use<> {
+fn target_rank(shard: &Shard, desired: DesiredShards, all: &[Shard]) -> impl Ord + use<> {
     let tier = match (shard.active(), shard.health) {
         (false, health) if health.works() => 1,
         // Only with autoscaling does a failing shard rank behind working inactive ones, because it then goes on
         // standby, which has no deadline. Otherwise it would drain with a deadline, which a brief failure must not
         // cause.
-        (true, Health::Failing) if wanted.spares.is_some() => 2,
+        (true, Health::Failing) if desired.spares.is_some() => 2,
         (true, Health::Starting) => 3,
         (false, _) => 4,
         (true, _) => 0,
     };
-    let by_load = standby::rank(shard, wanted, all);
+    let by_load = standby::rank(shard, desired, all);
 
     (shard.retire, tier, shard.is_refused, shard.drain, by_load)
 }
 
 /// Returns a sort key for interim shards. Those best able to serve until the targets are ready come first. Among equal
 /// ones, the oldest template is replaced first, so that repeated edits do not leave one shard outdated for ever.
-fn interim_rank(shard: &Shard, wanted: Wanted, all: &[Shard]) -> impl Ord + use<> {
+fn interim_rank(shard: &Shard, desired: DesiredShards, all: &[Shard]) -> impl Ord + use<> {
     let ability = (shard.health, shard.interrupted, shard.urgent, shard.retire, shard.cordoned);
     let first_used =
         all.iter().filter(|other| other.revision == shard.revision).filter_map(|other| other.created).min();
 
-    (shard.has_changed_login, ability, !shard.is_updatable(wanted), Reverse(first_used), shard.bridges())
+    (shard.has_changed_login, ability, !shard.is_updatable(desired), Reverse(first_used), shard.bridges())
 }

@@ -159,13 +159,13 @@ impl World {
         let conferences = drain::trusted_conference_count(conferences, outage.is_steady(now));
         let proxies = (0..PROXIES)
             .map(|index| {
-                let answer = if self.fault(10) {
+                let response = if self.fault(10) {
                     Err("no response".to_owned())
                 } else {
                     let known = self.proxies[index].get(&ordinal).and_then(|(state, _)| *state);
                     Ok(known.map(|discovery| ProxyShard { discovery, rooms, tunnels: running }))
                 };
-                ProxyReport { pod: format!("proxy-{index}"), ready: true, answer }
+                ProxyReport { pod: format!("proxy-{index}"), ready: true, response }
             })
             .collect();
         Reports { conferences, proxies, proxies_expected: true }

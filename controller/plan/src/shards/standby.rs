@@ -6,18 +6,18 @@ use std::cmp::Reverse;
 
 use controller_api::Phase;
 
-use super::{Plan, Shard, Wanted};
+use super::{DesiredShards, Plan, Shard};
 
 /// Returns the sort key for choosing a shard to take out of service. The shard with the highest key is chosen first:
 /// starting shards, then failed shards, then the emptiest. The fullest shard of each region is chosen last.
-pub(super) fn rank(shard: &Shard, wanted: Wanted, all: &[Shard]) -> impl Ord + use<> {
+pub(super) fn rank(shard: &Shard, desired: DesiredShards, all: &[Shard]) -> impl Ord + use<> {
     // A shard with unknown load may be full.
     let emptiness = |shard: &Shard| (shard.load.is_some(), Reverse(shard.load), shard.ordinal.is_none(), shard.ordinal);
     let mut same_region = all.iter().filter(|other| other.active() && other.works() && other.region == shard.region);
     let has_fuller_in_region = same_region.any(|other| emptiness(other) < emptiness(shard));
 
     // Without autoscaling, the shard would drain with a deadline, which a brief failure must not cause.
-    let has_failed = wanted.spares.is_some() && !shard.works();
+    let has_failed = desired.spares.is_some() && !shard.works();
 
     (!shard.announced, has_failed, has_fuller_in_region, emptiness(shard))
 }
@@ -27,20 +27,20 @@ fn stands_by(shard: &&Shard) -> bool {
 }
 
 /// Returns the number of spares to create. A standby shard that still has conferences counts as a future spare.
-pub(super) fn missing(wanted: Wanted, shards: &[Shard]) -> usize {
-    wanted.spares.unwrap_or(0).saturating_sub(shards.iter().filter(stands_by).count())
+pub(super) fn missing(desired: DesiredShards, shards: &[Shard]) -> usize {
+    desired.spares.unwrap_or(0).saturating_sub(shards.iter().filter(stands_by).count())
 }
 
 /// Drains the standby shards that are no longer needed.
-pub(super) fn release<'a>(plan: &mut Plan, wanted: Wanted, unselected: impl Iterator<Item = &'a Shard>) {
+pub(super) fn release<'a>(plan: &mut Plan, desired: DesiredShards, unselected: impl Iterator<Item = &'a Shard>) {
     let mut all: Vec<_> = unselected.filter(stands_by).collect();
     all.sort_by_key(|shard| (!shard.announced, shard.ordinal));
 
-    let mut spare_slots = wanted.spares.unwrap_or(0);
+    let mut spare_slots = desired.spares.unwrap_or(0);
     for shard in all {
-        let why = if shard.needs_replacement(wanted) {
+        let why = if shard.needs_replacement(desired) {
             "it is being replaced"
-        } else if wanted.spares.is_none() {
+        } else if desired.spares.is_none() {
             "there are more shards than desired"
         } else if shard.announced && shard.phase != Some(Phase::Spare) {
             continue;

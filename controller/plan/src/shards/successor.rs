@@ -5,7 +5,7 @@ use std::{cmp::Reverse, collections::BTreeMap, iter};
 
 use controller_api::GroupKind;
 
-use super::{Health, Shard, Wanted};
+use super::{DesiredShards, Health, Shard};
 
 /// The origin of a new shard's spec, and its initial size.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -17,9 +17,14 @@ pub struct NewShard {
 }
 
 /// Describes the new shards: a copy of each of `to_copy`, and `to_create` with the current template.
-pub(super) fn new_shards(wanted: Wanted, shards: &[Shard], to_copy: &[&Shard], to_create: usize) -> Vec<NewShard> {
+pub(super) fn new_shards(
+    desired: DesiredShards,
+    shards: &[Shard],
+    to_copy: &[&Shard],
+    to_create: usize,
+) -> Vec<NewShard> {
     // Which shard drains for a new one is decided only once that serves, so the largest are provided for first.
-    let is_replaced = |shard: &&Shard| !shard.standby && (shard.is_leaving() || shard.needs_replacement(wanted));
+    let is_replaced = |shard: &&Shard| !shard.standby && (shard.is_leaving() || shard.needs_replacement(desired));
     let mut replaced: Vec<_> = shards.iter().filter(is_replaced).collect();
     replaced.sort_by_key(|shard| Reverse(shard.bridges()));
 
@@ -32,11 +37,11 @@ pub(super) fn new_shards(wanted: Wanted, shards: &[Shard], to_copy: &[&Shard], t
 
 /// Returns the outdated shard whose spec last worked, if an upgrade is stuck: no shard with the current template works,
 /// and one of them has stalled or is refused by the proxies.
-pub(super) fn original(wanted: Wanted, shards: &[Shard]) -> Option<&Shard> {
+pub(super) fn original(desired: DesiredShards, shards: &[Shard]) -> Option<&Shard> {
     let current = || shards.iter().filter(|shard| shard.current && !shard.is_leaving());
     let has_failed = |shard: &Shard| shard.is_refused || (shard.is_stalled && shard.health == Health::Starting);
     let is_stuck = current().any(has_failed) && !current().any(|shard| shard.health.works());
-    if wanted.at_once || !is_stuck {
+    if desired.at_once || !is_stuck {
         return None;
     }
 

@@ -43,12 +43,12 @@ fn shard(text: &str) -> Shard {
     one
 }
 
-fn planned(wanted: Wanted, shards: &[Shard]) -> Plan {
+fn planned(wanted: DesiredShards, shards: &[Shard]) -> Plan {
     plan(wanted, shards, &BTreeSet::new(), None)
 }
 
 /// Returns the planned actions as text or, if there are none, what the plan is waiting for.
-fn summarize(wanted: Wanted, shards: &[Shard]) -> String {
+fn summarize(wanted: DesiredShards, shards: &[Shard]) -> String {
     let plan = planned(wanted, shards);
     let actions = format!("{:?}", plan.actions).replace(['[', ']', '"'], "");
     if actions.is_empty() { plan.waiting_for.unwrap_or_default() } else { actions }
@@ -59,7 +59,11 @@ fn summarize(wanted: Wanted, shards: &[Shard]) -> String {
 fn check(cases: &[(usize, &str, &str)]) {
     for &(wanted, text, expected) in cases {
         let shards: Vec<_> = text.split_whitespace().map(shard).collect();
-        assert_eq!(summarize(Wanted { shards: wanted, ..Wanted::default() }, &shards), expected, "{wanted} of {text}");
+        assert_eq!(
+            summarize(DesiredShards { shards: wanted, ..DesiredShards::default() }, &shards),
+            expected,
+            "{wanted} of {text}"
+        );
     }
 }
 
@@ -133,9 +137,9 @@ fn shards_on_cordoned_nodes_are_replaced() {
         (1, "0,cordoned,differs", "Update(x-0), Create(1)"),
         (1, "0,cordoned,starts", "x-0 to be ready (on a cordoned node: x-0)"),
     ]);
-    let at_once = Wanted { shards: 1, spares: None, at_once: true };
+    let at_once = DesiredShards { shards: 1, spares: None, at_once: true };
     assert_eq!(summarize(at_once, &[shard("0,cordoned")]), "Create(1)", "disableGracefulUpgrade");
-    let spares = Wanted { shards: 1, spares: Some(1), at_once: false };
+    let spares = DesiredShards { shards: 1, spares: Some(1), at_once: false };
     assert_eq!(summarize(spares, &[shard("0"), shard("1,spare,cordoned")]), "Drain(x-1)");
 }
 
@@ -164,7 +168,7 @@ fn autoscaling_puts_surplus_shards_on_standby() {
     ] {
         let shards: Vec<_> = text.split(' ').map(shard).collect();
         assert_eq!(
-            summarize(Wanted { shards: wanted, spares: Some(spares), at_once: false }, &shards),
+            summarize(DesiredShards { shards: wanted, spares: Some(spares), at_once: false }, &shards),
             expected,
             "{text}"
         );
@@ -179,7 +183,7 @@ fn safe_changes_are_applied_in_place() {
     // place.
     check(&[(1, "0,differs", "Update(x-0)"), (1, "0,old,starts", "Update(x-0)")]);
     assert_eq!(
-        summarize(Wanted { shards: 1, spares: None, at_once: true }, &[shard("0,old")]),
+        summarize(DesiredShards { shards: 1, spares: None, at_once: true }, &[shard("0,old")]),
         "Update(x-0)",
         "disableGracefulUpgrade"
     );
@@ -187,7 +191,7 @@ fn safe_changes_are_applied_in_place() {
 
 #[test]
 fn draining_shard_with_outdated_login_is_not_taken_back_even_without_graceful_upgrades() {
-    let wanted = Wanted { shards: 1, spares: None, at_once: true };
+    let wanted = DesiredShards { shards: 1, spares: None, at_once: true };
     let mut shards = [shard("0,old,drains")];
 
     shards[0].has_outdated_login = true;
@@ -202,13 +206,13 @@ fn jitsi_status_includes_what_its_shards_are_waiting_for() {
     let waits_for = |text, what: &str| Shard { waiting_for: Some(what.into()), ..shard(text) };
     let (web, bridge) = ("web to have a ready pod", "a bridge to be ready (no node fits)");
     let check = |shards: &[Shard], expected: &str| {
-        assert_eq!(summarize(Wanted { shards: shards.len(), ..Wanted::default() }, shards), expected);
+        assert_eq!(summarize(DesiredShards { shards: shards.len(), ..DesiredShards::default() }, shards), expected);
     };
     check(&[shard("0"), waits_for("1,starts", bridge)], &format!("x-1 to be ready: {bridge}"));
     let three = [waits_for("0,starts", web), waits_for("1,starts", web), waits_for("2,starts", bridge)];
     check(&three, &format!("x-0, x-1, x-2 to be ready: {web}; {bridge}"));
     let one = [waits_for("0,starts", web), shard("1,drains,deleting")];
-    let summary = summarize(Wanted { shards: 1, ..Wanted::default() }, &one);
+    let summary = summarize(DesiredShards { shards: 1, ..DesiredShards::default() }, &one);
     assert_eq!(summary, format!("x-1 to finish draining, x-0 to be ready: {web}"));
 }
 
@@ -218,7 +222,7 @@ fn ordinals_stay_below_twice_the_shard_count_through_repeated_upgrades() {
     for (count, spares) in [(1, None), (2, None), (5, None), (1, Some(1)), (2, Some(2))] {
         // Upgrades arrive both before and after the previous one has finished.
         for upgrade_interval in [2, 3, 5, 7, 11, 60] {
-            let (wanted, mut shards) = (Wanted { shards: count, spares, at_once: false }, Vec::<Shard>::new());
+            let (wanted, mut shards) = (DesiredShards { shards: count, spares, at_once: false }, Vec::<Shard>::new());
             let mut created = 0;
             for step in 0..240 {
                 for one in &mut shards {
@@ -272,7 +276,7 @@ fn unused_lost_shard_eventually_makes_room_for_a_replacement_that_cannot_start()
         }));
         let lost = Shard::observe(&resource.unwrap(), "", None, jiff::Timestamp::from_second(minutes * 60).unwrap());
 
-        let wanted = Wanted { shards: 1, ..Wanted::default() };
+        let wanted = DesiredShards { shards: 1, ..DesiredShards::default() };
         let plan = planned(wanted, &[lost, shard("1,starts")]);
         assert_eq!(plan.actions.contains(&Action::Drain("x-0".into())), drains, "{minutes} min, {tunnels} tunnels");
     }
@@ -286,7 +290,7 @@ fn shard_with_the_oldest_template_is_replaced_first() {
             Shard { revision: Some(revision.to_owned()), created, ..shard(text) }
         });
 
-    let plan = planned(Wanted { shards: 2, ..Wanted::default() }, &shards);
+    let plan = planned(DesiredShards { shards: 2, ..DesiredShards::default() }, &shards);
     assert_eq!(plan.actions, [Action::Drain("x-0".to_owned())]);
 }
 
@@ -299,7 +303,7 @@ fn only_an_urgent_replacement_gives_up_recording() {
         shards[0].recording.is_established = old_records;
         shards[1].recording.is_unproven = true;
 
-        let plan = planned(Wanted { shards: 1, ..Wanted::default() }, &shards);
+        let plan = planned(DesiredShards { shards: 1, ..DesiredShards::default() }, &shards);
         assert_eq!(plan.actions.contains(&Action::Drain("x-0".into())), drains, "{old}");
     }
 }
@@ -320,7 +324,7 @@ fn proxy_has_priority_over_a_new_shard_during_an_attempt_while_a_shard_works() {
         let lacking_capacity =
             |shard: Shard| Shard { lacks_capacity_for: (!shard.announced).then_some(Duration::ZERO), ..shard };
         let shards: Vec<_> = text.split_whitespace().map(shard).map(lacking_capacity).collect();
-        let wanted = Wanted { shards: 1, ..Wanted::default() };
+        let wanted = DesiredShards { shards: 1, ..DesiredShards::default() };
 
         let plan = plan(wanted, &shards, &BTreeSet::new(), seconds.map(Duration::from_secs));
         assert_eq!(format!("{:?}", plan.actions), expected, "{text} after {seconds:?} s");
@@ -334,7 +338,7 @@ fn empty_shard_that_the_proxies_refuse_makes_room_for_its_replacement() {
     shards[0].apply_verdict(&crate::verdict::ShardVerdict::Refused("it is evacuated".to_owned()));
     shards[2].lacks_capacity_for = Some(crate::capacity::SETTLING_TIME);
 
-    let wanted = Wanted { shards: 2, ..Wanted::default() };
+    let wanted = DesiredShards { shards: 2, ..DesiredShards::default() };
     let plan = planned(wanted, &shards);
     assert!(plan.actions.contains(&Action::Drain("x-0".to_owned())), "{:?}", plan.actions);
 }
@@ -358,7 +362,7 @@ fn emptiest_shard_restarts_with_a_changed_login_that_does_not_fit() {
         };
         let shards: Vec<_> = text.split_whitespace().map(shard).map(observe).collect();
 
-        let plan = planned(Wanted { shards: 2, ..Wanted::default() }, &shards);
+        let plan = planned(DesiredShards { shards: 2, ..DesiredShards::default() }, &shards);
         assert_eq!(format!("{:?}", plan.actions), expected, "{text} after {seconds:?} s");
     }
 }
@@ -373,7 +377,7 @@ fn new_shard_gives_back_the_capacity_of_a_shard_that_restarts_with_a_changed_log
         };
         let shards: Vec<_> = text.split_whitespace().map(shard).map(observe).collect();
 
-        let plan = planned(Wanted { shards: 2, ..Wanted::default() }, &shards);
+        let plan = planned(DesiredShards { shards: 2, ..DesiredShards::default() }, &shards);
         assert_eq!(format!("{:?}", plan.actions), expected, "{text}");
     }
 }

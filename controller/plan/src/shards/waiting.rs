@@ -1,9 +1,9 @@
 //! Describes what a plan is waiting for, for the Jitsi's status.
 
-use super::{Health, Shard, Wanted, select::Selection};
+use super::{DesiredShards, Health, Shard, select::Selection};
 
-pub(super) fn describe(wanted: Wanted, shards: &[Shard], selection: &Selection<'_>) -> Option<String> {
-    let mut text = next_replacement(wanted, shards, selection).or_else(|| unfinished(shards))?;
+pub(super) fn describe(desired: DesiredShards, shards: &[Shard], selection: &Selection<'_>) -> Option<String> {
+    let mut text = next_replacement(desired, shards, selection).or_else(|| unfinished(shards))?;
 
     let cordoned = names(shards.iter().filter(|shard| shard.cordoned));
     let lost = names(shards.iter().filter(|shard| shard.health == Health::Lost && !shard.deleting));
@@ -20,12 +20,12 @@ pub(super) fn names<'a>(shards: impl IntoIterator<Item = &'a Shard>) -> String {
 }
 
 /// Describes what must happen before the next interim shard drains.
-fn next_replacement(wanted: Wanted, shards: &[Shard], selection: &Selection<'_>) -> Option<String> {
+fn next_replacement(desired: DesiredShards, shards: &[Shard], selection: &Selection<'_>) -> Option<String> {
     let old = selection.interim.last()?;
     let next = &old.name;
 
     let leaving = names(shards.iter().filter(|shard| shard.is_leaving()));
-    let has_no_replacement = selection.kept().count() + selection.to_create <= wanted.shards;
+    let has_no_replacement = selection.kept().count() + selection.to_create <= desired.shards;
     if has_no_replacement && !leaving.is_empty() {
         return Some(format!("{leaving} to be deleted before the next outdated shard is replaced"));
     }

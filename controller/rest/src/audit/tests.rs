@@ -16,12 +16,16 @@ fn launched(seconds: i64, name: &str) -> Item {
 fn group_audit_lists_newest_first() {
     let change = Change { by: ScaleCause::Up, from: 2, to: 3, periods: vec![Some(0.9), None] };
     let items = [
-        Item { at: at(0), entry: Entry::scaled(&change, 2, "stress 0.9") },
+        Item { at: at(0), entry: Entry::from_count_change(&change, 2, "stress 0.9") },
         launched(1, "a-1"),
         Item { at: at(2), entry: Entry::Retired { instances: vec!["a-0".into(), "a-1".into()], count: 3, desired: 1 } },
         Item {
             at: at(3),
-            entry: Entry::scaled(&Change { by: ScaleCause::Word, from: 3, to: 1, periods: vec![] }, 3, ""),
+            entry: Entry::from_count_change(
+                &Change { by: ScaleCause::Override, from: 3, to: 1, periods: vec![] },
+                3,
+                "",
+            ),
         },
         Item { at: at(4), entry: Entry::ReconfigureAsked { instances: vec!["a-0".into()] } },
     ];

@@ -134,7 +134,7 @@ impl KeyServer {
                 Ok(Ok(Some(text))) => PublicKey::all_of(&text).map(Arc::new).map_err(|_| KeyError::Unknown),
             };
 
-            metrics.asked_for_key(match &found {
+            metrics.count_key_request(match &found {
                 Ok(_) => "found",
                 Err(KeyError::Unknown) => "unknown",
                 Err(KeyError::Unreachable(_)) => "unreachable",

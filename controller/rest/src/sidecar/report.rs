@@ -131,7 +131,7 @@ impl StatsReport {
 
     /// Returns the sidecar's state, with missing fields taken from `before`.
     #[must_use]
-    pub fn said(&self, before: &SidecarState) -> SidecarState {
+    pub fn sidecar_state(&self, before: &SidecarState) -> SidecarState {
         let details = &self.details;
         SidecarState {
             instance_id: details.instance_id.clone(),
@@ -326,8 +326,8 @@ mod tests {
         .unwrap();
         let report = serde_json::to_string(&stats_report.report(None, at(0)).unwrap()).unwrap();
         assert!(report.len() <= controller_plan::report::REPORT_LIMIT, "{report}");
-        let said = serde_json::to_string(&stats_report.said(&SidecarState::default())).unwrap();
-        assert!(said.len() <= 1024, "{said}");
+        let state = serde_json::to_string(&stats_report.sidecar_state(&SidecarState::default())).unwrap();
+        assert!(state.len() <= 1024, "{state}");
     }
 
     #[test]

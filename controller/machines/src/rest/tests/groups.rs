@@ -58,7 +58,7 @@ async fn scaling_requests_change_the_model_of_a_machine_group() {
     let api = Fixture::new();
     let model = |name: &str| api.groups.get(name).unwrap().lock().stored.definition.model(&GroupDefaults::default());
     api.ok("POST /groups/bridges/actions/launch-protected", &json!({"count": 3, "protectedTTLSec": 60})).await;
-    assert_eq!(model("bridges").word.unwrap().0, 5);
+    assert_eq!(model("bridges").count_override.unwrap().0, 5);
     assert_eq!(model("bridges").protect_launches_until, "2027-01-15T08:01:00Z".parse().ok());
 
     // Both groups follow the rules for gateways, but a request selects only one type.
@@ -67,7 +67,7 @@ async fn scaling_requests_change_the_model_of_a_machine_group() {
     let full = json!({"environment": "prod", "region": "FRA1", "instanceType": "whisper", "direction": "up",
         "options": {"desiredCount": 4}});
     assert_eq!(api.ok("PUT /groups/options/full-scaling", &full).await["groupsUpdated"], 1);
-    assert_eq!((model("speech").word.unwrap().0, model("gateways").word), (4, None));
+    assert_eq!((model("speech").count_override.unwrap().0, model("gateways").count_override), (4, None));
 
     let mut schedule = json!({"enabled": true, "periods": [
         {"name": "day", "dayOfWeek": [1], "startHour": 8, "endHour": 18, "priority": 1, "scalingOptions": {"minDesired": 3}}]});

@@ -123,7 +123,7 @@ fn pod_report(kind: &str, given: &Value) -> Option<Value> {
     for report in sidecar_reports(given) {
         let report = StatsReport::of(&report).unwrap();
         ready = report.stats.is_some();
-        annotations[SIDECAR] = json!(report.said(&SidecarState::default())).to_string().into();
+        annotations[SIDECAR] = json!(report.sidecar_state(&SidecarState::default())).to_string().into();
         if let Some(stats) = report.report(None, now) {
             annotations[REPORT] = json!(stats).to_string().into();
         }

@@ -111,7 +111,7 @@ fn load_balancer_routes_a_separate_port_to_each_bridge() {
         "all shards share one Service"
     );
     let balancer =
-        |ip: &str| BalancerAddress { said: vec!["lb.example.org".to_owned()], addresses: vec![ip.to_owned()] };
+        |ip: &str| BalancerAddress { ingress_hosts: vec!["lb.example.org".to_owned()], addresses: vec![ip.to_owned()] };
     let build_pod = |port| {
         bridge(
             &model,

@@ -21,7 +21,7 @@ const TURN: Component = Component::Turn;
 pub(super) fn all(model: &JitsiModel, secrets: &JitsiSecrets) -> Vec<Object> {
     let Some(server) = &model.sample.turn_server else { return Vec::new() };
     let metadata = jitsi_meta(model, turn_secret_name(&model.name), TURN.as_str());
-    let secret = model.sample.secret_is_ours.then(|| opaque(metadata, [(CREDENTIALS, secrets.turn_credentials())]));
+    let secret = model.sample.owns_secret.then(|| opaque(metadata, [(CREDENTIALS, secrets.turn_credentials())]));
     secret.into_iter().chain([service(model, server)]).collect()
 }
 

@@ -104,8 +104,8 @@ impl World {
                         .filter(|dead| now - dead >= NODE_LOST_SECS)
                         .map(timestamp),
                     port: pod.port,
-                    memory: pod.drain_state.clone(),
-                    asked: pod.drain_requested,
+                    drain_state: pod.drain_state.clone(),
+                    drain_requested: pod.drain_requested,
                     report: pod.report.clone(),
                 }
             })
@@ -130,7 +130,7 @@ impl World {
             exceeds_quota: false,
         };
         let BridgeGroupOutcome { decision, rules, plan } = group.plan(now);
-        if decision.memory != self.scaling_state && self.fault_occurs("write_lost") {
+        if decision.state != self.scaling_state && self.fault_occurs("write_lost") {
             self.counts.add("failed writes", 1);
             return Ok(Plan::default());
         }
@@ -138,7 +138,7 @@ impl World {
             self.trace(|| format!("desired: {} -> {} ({:?}), {}", change.from, change.to, change.by, decision.why));
             self.record_scaling(change.to - change.from, matches!(change.by, ScaleCause::Up | ScaleCause::Down));
         }
-        self.scaling_state = decision.memory;
+        self.scaling_state = decision.state;
         self.rules = rules;
         if self.fault_occurs("leader_dies") { Err(LeaderLost) } else { Ok(plan) }
     }
@@ -159,7 +159,7 @@ impl World {
                     failed.extend(action.name());
                     continue;
                 }
-                if self.act(action, view, &plan.stands).is_err() {
+                if self.act(action, view, &plan.states).is_err() {
                     failed.extend(action.name());
                     continue;
                 }
@@ -191,11 +191,11 @@ impl World {
                 self.create(name, *port, *attempt, *protected_until);
                 self.check_max(&view.bridges);
             }
-            Action::Remember { uid, memory, .. } => {
+            Action::StoreDrainState { uid, drain_state, .. } => {
                 let index = self.find_unchanged(uid, version_of(uid))?;
-                self.check_drain_state(index, memory);
+                self.check_drain_state(index, drain_state);
                 self.version += 1;
-                (self.pods[index].drain_state, self.pods[index].version) = (memory.clone(), self.version);
+                (self.pods[index].drain_state, self.pods[index].version) = (drain_state.clone(), self.version);
             }
             Action::Drain { name } => {
                 let now = self.now;

@@ -271,7 +271,7 @@ impl World {
         }
         if self.fault_occurs("override") && self.model.autoscale {
             let count = self.rng.random_range(self.model.options.min..=self.model.options.max);
-            self.model.word = Some((count, self.now.to_string()));
+            self.model.count_override = Some((count, self.now.to_string()));
             self.trace(|| format!("an operator overrides the desired count to {count}"));
         }
         if self.fault_occurs("protect") {

@@ -9,7 +9,7 @@ fn scale_down_removes_bridges_in_priority_order() {
         (2, 9, 0, "5 2 9", "remember 1 ScaleDown, drain 1"),
         (2, 9, 0, "0:2 2:2 1:2", "remember 2 ScaleDown, drain 2"),
         // A bridge without a recent report is not considered empty.
-        (2, 9, 0, "0,silent 0,said@-100 50", "remember 2 ScaleDown, drain 2"),
+        (2, 9, 0, "0,silent 0,reported@-100 50", "remember 2 ScaleDown, drain 2"),
         // Outdated bridges are removed first, then bridges on cordoned nodes, and then the emptiest bridge.
         (1, 9, 0, "0 3,cordoned 9,old 1", "remember 1 NodeCordoned, drain 1, remember 2 ScaleDown, drain 2"),
         // Pods that cannot have participants are deleted first, without a drain.
@@ -55,7 +55,7 @@ fn drain_is_cancelled_before_a_bridge_is_created() {
         // Bridges that are stopping, not ready or due to be removed are not undrained.
         (2, 9, 0, "8 2,drains,stops", "create 2"),
         (2, 9, 0, "8 2,drains,unready", "create 2"),
-        (2, 9, 0, "8 2,drains,asked", "create 2"),
+        (2, 9, 0, "8 2,drains,requested", "create 2"),
         (2, 9, 0, "8 2,drains,cordoned", "create 2"),
         (2, 9, 0, "8 2,drains,old", "create 2"),
         // If no bridge is active, a draining bridge with participants is undrained. An empty draining bridge is kept
@@ -100,12 +100,12 @@ fn template_change_rolls_out_with_one_surge_bridge() {
         ),
         (1, 2, 1, "1,old 0,nodeless,new", "!RolloutBlocked"),
         // A bridge is not stopped if no node would accept its replacement anyway.
-        (1, 2, 1, "0,old 0,nodeless,unfit,new", "!RolloutBlocked"),
-        (1, 2, 1, "0,old 0,nodeless@-3600,unfit,new", "!RolloutBlocked"),
+        (1, 2, 1, "0,old 0,nodeless,tainted,new", "!RolloutBlocked"),
+        (1, 2, 1, "0,old 0,nodeless@-3600,tainted,new", "!RolloutBlocked"),
     ]);
-    let lasting = |text| plan_at(&rules(1, 2), &bridges(text, 1), 1).lasting[0].text.clone();
-    assert!(lasting("1,old 0,nodeless,new").ends_with("(no node fits); removing empty pods one at a time"));
-    assert!(lasting("0,old 0,nodeless,unfit,new").ends_with("(no node fits); keeping them"));
+    let warning = |text| plan_at(&rules(1, 2), &bridges(text, 1), 1).ongoing_notes[0].text.clone();
+    assert!(warning("1,old 0,nodeless,new").ends_with("(no node fits); removing empty pods one at a time"));
+    assert!(warning("0,old 0,nodeless,tainted,new").ends_with("(no node fits); keeping them"));
     assert_eq!(
         notes(&plan_at(&rules(1, 2), &bridges("0,old 0,nodeless,new", 1), 1))[0].text,
         "x-jvb-0 is empty and stops before its replacement starts: no capacity for both"
@@ -132,7 +132,7 @@ fn bridge_on_cordoned_node_drains_once_its_replacement_is_ready() {
 #[test]
 fn bridge_with_drain_request_is_drained_and_replaced() {
     check(&[
-        (1, 3, 0, "9,asked", "remember 0 Asked, drain 0, create 1"),
+        (1, 3, 0, "9,requested", "remember 0 Asked, drain 0, create 1"),
         // If the request is withdrawn, the drain is cancelled. The replacement goes once the bridge is active again.
         (1, 3, 0, "9,drains,Asked 0", "remember 0, undrain 0"),
         (1, 3, 0, "9,drains,Asked 0,pending,new", "remember 0, undrain 0, delete 1 30"),
@@ -152,10 +152,10 @@ fn stuck_or_lost_bridge_is_replaced() {
         (1, 2, 900, "0,unready,new,started@-35", "remember 0 NotReady, drain 0, create 1"),
         // A bridge on a lost node is replaced immediately and deleted later. This does not apply if the bridge still
         // responds, because it is then still serving calls.
-        (1, 3, 1, "9,lost,said@-100", "create 1"),
+        (1, 3, 1, "9,lost,reported@-100", "create 1"),
         (3, 4, 1, "9,lost,silent 9,lost,silent 9,lost,silent", "create 3, create 4, create 5"),
-        (1, 3, 299, "9,lost,said@-100 0", ""),
-        (1, 3, 300, "9,lost,said@-100 0", "delete 0 0, !BridgeLost"),
+        (1, 3, 299, "9,lost,reported@-100 0", ""),
+        (1, 3, 300, "9,lost,reported@-100 0", "delete 0 0, !BridgeLost"),
         (1, 3, 300, "9,lost", ""),
     ]);
 }

@@ -64,7 +64,7 @@ fn port_conflict_moves_the_shard_to_the_next_port() {
             (1, 2, 60, "1:0,shared@10000,nodeless,taken,new", "delete 1 0, create 1 at 10000"),
             // Only a port conflict causes a change of port.
             (1, 2, 600, "0,port@10000,nodeless,full,new", ""),
-            (1, 2, 600, "0,port@10000,nodeless,unfit,new", ""),
+            (1, 2, 600, "0,port@10000,nodeless,tainted,new", ""),
         ],
     );
     let plan = plan_at(&with_ports(10_099, 1)(1, 2), &bridges(taken, 1), 1);

@@ -13,7 +13,7 @@ fn drain_is_recorded_before_the_command_is_sent() {
         (1, 3, 7, "3 20", "remember 0 ScaleDown, drain 0"),
         // The command is repeated until the bridge reports that it is draining.
         (1, 3, 10, "3,drains 20", ""),
-        (1, 3, 10, "3,drains,deaf 20", "drain 0"),
+        (1, 3, 10, "3,drains,disobeys 20", "drain 0"),
         (1, 3, 10, "3,drains,silent 20", "drain 0"),
         // A bridge without a running process needs no drain.
         (1, 3, 10, "5,drains,crashing 20", "delete 0 30"),
@@ -27,7 +27,7 @@ fn drain_is_recorded_before_the_command_is_sent() {
         (1, 3, 9999, "5,drains,stops@100,deleting 20", ""),
         // A drain without a recorded reason is cancelled, unless an annotation requests it.
         (1, 3, 10, "5,drained", "undrain 0"),
-        (1, 3, 10, "5,drained,asked 20", "remember 0 Asked, drain 0"),
+        (1, 3, 10, "5,drained,requested 20", "remember 0 Asked, drain 0"),
     ]);
 }
 
@@ -38,16 +38,16 @@ fn bridge_is_drained_after_two_empty_reports_fifteen_seconds_apart() {
         (1, 3, 20, "0,drains,quiet@10 20", ""),
         (1, 3, 25, "0,drains,quiet@10 20", "remember 0 ScaleDown+quiet+stop, stop 0"),
         // Enough time has passed, but the latest report was sent before the end of the quiet period.
-        (1, 3, 40, "0,drains,quiet@10,said@10 20", ""),
-        (1, 3, 40, "0,drains,quiet@10,said@24 20", ""),
+        (1, 3, 40, "0,drains,quiet@10,reported@10 20", ""),
+        (1, 3, 40, "0,drains,quiet@10,reported@24 20", ""),
         // A report does not count as empty if it predates the drain, shows drain mode off, or has no participant count.
-        (1, 3, 12, "0,drains@10,said@9 20", ""),
-        (1, 3, 40, "0,drains,quiet@10,deaf 20", "remember 0 ScaleDown, drain 0"),
+        (1, 3, 12, "0,drains@10,reported@9 20", ""),
+        (1, 3, 40, "0,drains,quiet@10,disobeys 20", "remember 0 ScaleDown, drain 0"),
         (1, 3, 40, "0,drains,quiet@10,vague 20", "remember 0 ScaleDown"),
         // A participant, a stale report (91 s old) or a report from the future resets the timer.
         (1, 3, 40, "1,drains,quiet@10 20", "remember 0 ScaleDown"),
-        (1, 3, 111, "0,drains,quiet@10,said@20 20", "remember 0 ScaleDown, drain 0"),
-        (1, 3, 40, "0,drains,quiet,said@100000 20", "remember 0 ScaleDown, drain 0"),
+        (1, 3, 111, "0,drains,quiet@10,reported@20 20", "remember 0 ScaleDown, drain 0"),
+        (1, 3, 40, "0,drains,quiet,reported@100000 20", "remember 0 ScaleDown, drain 0"),
         // Jigasi has no drain mode, but its report of zero participants still counts.
         (1, 3, 40, "0,drains,quiet@10,gateway 20", "remember 0 ScaleDown+quiet+stop, stop 0"),
     ]);
@@ -74,7 +74,7 @@ fn shutdown_is_requested_at_the_deadline_despite_participants() {
         (1, 3, 3600, "0,drains,silent 20", "remember 0 ScaleDown+stop, stop 0"),
         // The shutdown request is repeated until the bridge confirms it.
         (1, 3, 110, "5,drains,stops@100 20", ""),
-        (1, 3, 110, "5,drains,stops@100,deaf,drained 20", "stop 0"),
+        (1, 3, 110, "5,drains,stops@100,disobeys,drained 20", "stop 0"),
     ]);
 }
 
@@ -84,7 +84,7 @@ fn empty_bridge_is_deleted_after_the_shutdown_request() {
         (1, 3, 110, "0,drains,stops@100 20", "remember 0 ScaleDown+quiet+stop"),
         // With some images the container outlives the bridge or starts another one. The pod is therefore deleted once
         // two reports show it empty.
-        (1, 3, 125, "0,drains,stops@100,quiet@110,said@124 20", ""),
+        (1, 3, 125, "0,drains,stops@100,quiet@110,reported@124 20", ""),
         (1, 3, 125, "0,drains,stops@100,quiet@110 20", "delete 0 30"),
         (1, 3, 125, "1,drains,stops@100,quiet@110 20", "remember 0 ScaleDown+stop"),
         // A bridge that was empty and then stopped reporting is deleted at the stop deadline.
@@ -92,13 +92,13 @@ fn empty_bridge_is_deleted_after_the_shutdown_request() {
         (1, 3, 400, "0,drains,stops@100,quiet@110,silent 20", "delete 0 30, !BridgeStuck"),
         // Reports that showed the bridge empty before the shutdown request do not count.
         (1, 3, 3599, "0,drains,stops@100,quiet@60,silent 20", "stop 0"),
-        (1, 3, 400, "3,drains,stops@100,quiet@110,said@395 20", "remember 0 ScaleDown+stop"),
+        (1, 3, 400, "3,drains,stops@100,quiet@110,reported@395 20", "remember 0 ScaleDown+stop"),
         // A bridge is not known to be empty if its process restarted (allowing for clock skew), or if it reports no
         // shutdown.
         (1, 3, 400, "0,drains,stops@100,quiet@110,silent,started@-1000 20", "delete 0 30, !BridgeStuck"),
         (1, 3, 400, "0,drains,stops@100,quiet@110,silent,started@130 20", "remember 0 ScaleDown+stop, stop 0"),
         (1, 3, 400, "0,drains,stops@100,quiet@110,silent,started@100 20", "remember 0 ScaleDown+stop, stop 0"),
-        (1, 3, 400, "0,drains,stops@100,quiet@110,deaf 20", "remember 0 ScaleDown+stop, stop 0"),
+        (1, 3, 400, "0,drains,stops@100,quiet@110,disobeys 20", "remember 0 ScaleDown+stop, stop 0"),
     ]);
 }
 
@@ -114,7 +114,7 @@ fn bridge_with_participants_is_deleted_with_a_warning_after_both_deadlines() {
         notes(&plan)[0].text.clone()
     };
     assert_eq!(text("7"), "x-jvb-0 is deleted after 1h5m of draining, with 7 participants remaining");
-    assert!(text("1,said@110").ends_with("with 1 participant at its last report"));
+    assert!(text("1,reported@110").ends_with("with 1 participant at its last report"));
     let silent = plan_at(&rules(1, 3), &bridges("0,drains,stops@100,silent 9", 3900), 3900);
     assert!(notes(&silent)[0].text.ends_with("an unknown number of participants"));
 }
@@ -174,10 +174,12 @@ fn autoscaler_moves_participants_at_the_deadline_and_disconnects_nobody() {
     let plan = |text| summarize(&plan_at(&rules, &bridges(text, 9999), 9999));
 
     assert_eq!(plan("5,drains,stops@3600 20"), "move 0");
-    assert_eq!(plan("5,drains,stops@3600,said@5000 20"), "stop 0");
-    for ended in
-        ["5,drains,stops@3600,cordoned 20", "5,drains,stops@3600,Outdated 20", "5,drains,stops@3600,said,unready 20"]
-    {
+    assert_eq!(plan("5,drains,stops@3600,reported@5000 20"), "stop 0");
+    for ended in [
+        "5,drains,stops@3600,cordoned 20",
+        "5,drains,stops@3600,Outdated 20",
+        "5,drains,stops@3600,reported,unready 20",
+    ] {
         assert!(plan(ended).starts_with("delete 0"), "{ended}");
     }
 }

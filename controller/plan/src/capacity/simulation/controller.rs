@@ -16,7 +16,7 @@ use crate::{
     recorders::{self, Recorder},
     report::{Busy, Report},
     scaling::{self, Basis, GroupModel, Measure, Options, Sample, Samples, ScalingInput, ScalingState, Step},
-    shards::{self, NODE_UNREACHABLE, NewShard, Wanted},
+    shards::{self, DesiredShards, NODE_UNREACHABLE, NewShard},
     verdict::ShardVerdict,
 };
 
@@ -126,7 +126,7 @@ impl Controller {
         };
         let observed: Vec<_> = self.shards.iter().zip(&self.resources).map(observe).collect();
 
-        let wanted = Wanted { shards: self.wanted, ..Wanted::default() };
+        let wanted = DesiredShards { shards: self.wanted, ..DesiredShards::default() };
         let proxy_wait = self.proxy_waits_since.map(|since| Duration::from_secs(cluster.now.abs_diff(since)));
         let plan = shards::plan(wanted, &observed, &BTreeSet::new(), proxy_wait);
 
@@ -256,7 +256,7 @@ impl Controller {
             exceeds_quota: shard.refused.remove(&Kind::Bridge),
         };
         let outcome = group.plan(now);
-        shard.bridges = outcome.decision.memory;
+        shard.bridges = outcome.decision.state;
 
         let mut has_created = false;
         for action in outcome.plan.actions {
@@ -265,7 +265,7 @@ impl Controller {
 
             match action {
                 bridges::Action::Create { name, .. } => has_created |= shard.create(cluster, Kind::Bridge, name),
-                bridges::Action::Remember { memory, .. } => cluster.pod(uid).drain_state = memory,
+                bridges::Action::StoreDrainState { drain_state, .. } => cluster.pod(uid).drain_state = drain_state,
                 bridges::Action::Drain { .. } => cluster.pod(uid).process.drain = Some(cluster.now),
                 bridges::Action::Undrain { .. } => cluster.pod(uid).process.drain = None,
                 bridges::Action::Shutdown { .. } => cluster.pod(uid).process.graceful = true,
@@ -317,7 +317,7 @@ impl Shard {
 
     fn with_initial_size(&self, model: GroupModel) -> GroupModel {
         let size = self.origin.sizes.get(&model.kind).filter(|size| **size > model.options.min);
-        GroupModel { word: size.map(|size| (*size, String::new())).or(model.word.clone()), ..model }
+        GroupModel { count_override: size.map(|size| (*size, String::new())).or(model.count_override.clone()), ..model }
     }
 
     fn reconcile_recorders(&mut self, cluster: &mut Cluster, allowance: Allowance) {
@@ -330,14 +330,14 @@ impl Shard {
         let decision = scaling::decide(&ScalingInput {
             model: &self.with_initial_size(model),
             step: Step::Fixed,
-            memory: &self.recorders,
+            state: &self.recorders,
             count: tally.count(),
             busy: tally.taken(),
             samples: &[],
             now,
         });
         let rules = recorders::Rules { desired: decision.desired, max: 20, launch: true, protect_until: None };
-        self.recorders = decision.memory;
+        self.recorders = decision.state;
 
         for action in allowance.plan_recorders(&format!("{}-Recorder", self.ordinal), &found, &rules, now) {
             match action {
@@ -362,7 +362,7 @@ fn bridge(pod: &Pod, now: i64) -> Bridge {
         deleting: pod.gone_at.is_some(),
         current: true,
         lost: if is_unreachable { pod.lost_at.map(timestamp) } else { None },
-        memory: pod.drain_state.clone(),
+        drain_state: pod.drain_state.clone(),
         report: pod.is_running().then(|| pod.process.report(timestamp(now))),
         ..Bridge::default()
     }
@@ -383,7 +383,7 @@ fn recorder(pod: &Pod, now: i64) -> Recorder {
         current: true,
         unreachable: pod.placement(now) == Placement::Unreachable,
         label: has_started.then_some(if busy == Busy::Idle { busy } else { Busy::Busy }),
-        answer: pod.is_running().then(|| report.clone()),
+        response: pod.is_running().then(|| report.clone()),
         report: has_started.then_some(report),
         ..Recorder::default()
     }

@@ -89,7 +89,7 @@ fn add_day(totals: &mut Totals, seed: u64, rule: Rule) {
         let World { cluster, controller, .. } = &mut world;
         if let Rule::Hpa(window) = rule {
             let count = hpa.next(controller.desired_bridges(), scraped_stress, window);
-            controller.bridges.word = Some((count, cluster.now.to_string()));
+            controller.bridges.count_override = Some((count, cluster.now.to_string()));
         }
 
         if controller.desired_bridges() < before {

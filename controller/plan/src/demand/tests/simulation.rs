@@ -20,7 +20,7 @@ use crate::{
     drain::{ProxyReport, ProxyShard, Reports},
     shard,
     shard::{ComponentHealth, View},
-    shards::{Action, Health, Wanted, plan},
+    shards::{Action, DesiredShards, Health, plan},
 };
 
 /// A simulated shard with its conferences.
@@ -58,31 +58,25 @@ impl SimShard {
             rooms: (minute < self.pinned_until).into(),
             tunnels: self.participants,
         });
-        let proxies = vec![ProxyReport { pod: String::new(), ready: true, answer: Ok(proxy) }];
+        let proxies = vec![ProxyReport { pod: String::new(), ready: true, response: Ok(proxy) }];
         let reports =
             Reports { conferences: up.then_some(conferences).ok_or_else(String::new), proxies, proxies_expected: true };
         let (Shard { drain: draining, standby, announced, .. }, deadline) =
             (self.observed.clone(), Duration::from_secs(4 * 3600));
-        let input = drain::DrainInput {
-            wanted: draining,
-            told: published_state,
-            announced,
-            deadline,
-            reports: Some(&reports),
-            now,
-        };
+        let input =
+            drain::DrainInput { wanted: draining, published_state, announced, deadline, reports: Some(&reports), now };
         let mut outcome = drain::evaluate(self.drain_state, &input);
         if standby && up {
             outcome.progress = drain::standing_by(&input, 0);
         }
-        let (answers, silent_since) = (
+        let (health, silent_since) = (
             ComponentHealth { web: true, prosody: up, jicofo: up, bridges: true },
             Some(time(self.unresponsive.start)),
         );
         let (occupied, bridges_run, paused, complete) = (true, true, false, true);
         let view = View {
-            answers,
-            told: published_state,
+            health,
+            published_state,
             silent_since,
             occupied,
             bridges_run,
@@ -95,7 +89,7 @@ impl SimShard {
             complete,
             now,
         };
-        (self.drain_state, self.published_state) = (outcome.memory, outcome.state().or(shard::state(&view)));
+        (self.drain_state, self.published_state) = (outcome.drain_state, outcome.state().or(shard::state(&view)));
         (self.observed.phase, self.observed.announced) =
             (Some(shard::phase(&view, &outcome.progress)), self.published_state.is_some());
         self.observed.health = match self.observed.phase {
@@ -189,7 +183,7 @@ fn run(seed: u64, verbose: bool) -> Result<Counts, String> {
         let next =
             model.decide(written.as_ref().map(|last| (last.desired, &last.status)), &observed, &mut samples, time(now));
         let mut actions = plan(
-            Wanted { shards: next.desired.try_into().unwrap(), spares: Some(next.spares), at_once: false },
+            DesiredShards { shards: next.desired.try_into().unwrap(), spares: Some(next.spares), at_once: false },
             &observed,
             &[].into(),
             None,

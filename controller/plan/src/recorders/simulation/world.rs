@@ -181,7 +181,7 @@ impl World {
     fn observe(&mut self, n: usize) -> Recorder {
         let poll_fails = self.chance(0.03);
         let pod = &self.pods[n];
-        let answer = if poll_fails || pod.deleting.is_some() { None } else { Self::report_of(pod, self.now) };
+        let response = if poll_fails || pod.deleting.is_some() { None } else { Self::report_of(pod, self.now) };
         Recorder {
             name: pod.name.clone(),
             uid: pod.uid.clone(),
@@ -198,7 +198,7 @@ impl World {
             lost: self.is_gone(pod.node),
             label: pod.label,
             report: pod.report.clone(),
-            answer,
+            response,
             waits: pod.waiting_since.map(at),
             ..Recorder::default()
         }
@@ -240,7 +240,9 @@ impl World {
                         pod.waiting_since = if busy == Busy::Expired { Some(self.now) } else { pod.waiting_since };
                     }
                 }
-                Action::Delete { name, uid, why } if why.careful() => self.poll_and_delete(&name, &uid, why)?,
+                Action::Delete { name, uid, why } if why.needs_idle_check() => {
+                    self.poll_and_delete(&name, &uid, why)?
+                }
                 Action::Delete { name, uid, why } => self.delete(&name, &uid, why, None)?,
                 Action::Note(_) => {}
             }
@@ -310,7 +312,7 @@ impl World {
         let recording = matches!(pod.process, ProcessState::Busy { .. });
         // The controller cannot detect a recording that starts at the last moment. The preStop hook lets that recording
         // finish.
-        let raced = why.careful() && pod.label != Some(Busy::Busy);
+        let raced = why.needs_idle_check() && pod.label != Some(Busy::Busy);
         if recording && !gone && !raced {
             return Err(format!("at {}: {name} is deleted ({}) while it records: {pod:?}", self.now, why.label()));
         }

@@ -3,7 +3,7 @@
 use super::DecisionBuilder;
 use crate::scaling::{
     Basis, ScaleCause, Step,
-    load::{Empty, LoadDecision, verdict},
+    load::{Empty, LoadDecision, decide_by_load},
     periods::{Period, periods},
     proportional::{self, Target},
 };
@@ -84,11 +84,11 @@ impl DecisionBuilder<'_> {
         let found = periods(input.samples, input.model.basis, options.period, number, input.now);
         let values: Vec<_> = found.iter().map(|period| period.value).collect();
 
-        let verdict_for = |inhibited| {
-            verdict(&options, input.model.basis, self.desired, input.count, &values, inhibited, Empty::Unknown)
+        let decision_for = |inhibited| {
+            decide_by_load(&options, input.model.basis, self.desired, input.count, &values, inhibited, Empty::Unknown)
         };
-        match verdict_for(self.inhibited()) {
-            LoadDecision::Nobody => self.set_default_reason(|_| "there is no instance yet".to_owned()),
+        match decision_for(self.inhibited()) {
+            LoadDecision::NoInstances => self.set_default_reason(|_| "there is no instance yet".to_owned()),
             LoadDecision::Wait => {
                 self.set_default_reason(|builder| {
                     format!("waiting for the instance count to reach {}", builder.desired)
@@ -97,7 +97,7 @@ impl DecisionBuilder<'_> {
             LoadDecision::Stay if values.contains(&None) => {
                 self.set_default_reason(|_| "a period has no reports: load is ignored".to_owned());
             }
-            LoadDecision::Stay if self.inhibited() && matches!(verdict_for(false), LoadDecision::Down(_)) => {
+            LoadDecision::Stay if self.inhibited() && matches!(decision_for(false), LoadDecision::Down(_)) => {
                 self.set_default_reason(|_| "the scheduled period inhibits scale-down".to_owned());
             }
             LoadDecision::Stay => self.set_default_reason(|_| "load is within its thresholds".to_owned()),

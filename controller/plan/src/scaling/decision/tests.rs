@@ -21,7 +21,7 @@ fn at(minutes: i64) -> Timestamp {
 /// instantly.
 struct Group {
     model: GroupModel,
-    memory: ScalingState,
+    state: ScalingState,
     /// Number of instances. Defaults to the desired count.
     count: Option<i32>,
     busy: i32,
@@ -33,13 +33,13 @@ struct Group {
 
 impl Group {
     fn new(model: GroupModel, desired: i32) -> Self {
-        let memory = ScalingState { desired: Some(desired), ..ScalingState::default() };
-        Self { model, memory, count: None, busy: 0, load: Some(0.45), reporting: None }
+        let state = ScalingState { desired: Some(desired), ..ScalingState::default() };
+        Self { model, state, count: None, busy: 0, load: Some(0.45), reporting: None }
     }
 
     fn decide_at(&mut self, minutes: i64) -> Decision {
         let now = at(minutes);
-        let count = self.count.or(self.memory.desired).unwrap_or_default();
+        let count = self.count.or(self.state.desired).unwrap_or_default();
         let mut samples = Vec::new();
         for (instance, age) in (0..self.reporting.unwrap_or(count)).flat_map(|i| (0..20).map(move |age| (i, age * 20)))
         {
@@ -51,15 +51,15 @@ impl Group {
         let input = ScalingInput {
             model: &self.model,
             step: Step::Fixed,
-            memory: &self.memory,
+            state: &self.state,
             count,
             busy: self.busy,
             samples: &samples,
             now,
         };
         let decision = decide_unguarded(&input);
-        self.memory = decision.memory.clone();
-        assert_eq!(self.memory.desired, Some(decision.desired));
+        self.state = decision.state.clone();
+        assert_eq!(self.state.desired, Some(decision.desired));
         decision
     }
 
@@ -84,8 +84,8 @@ impl Group {
                 "reporting" => self.reporting = value.parse().ok(),
                 // An override, with an ID that differs from the last applied one.
                 "says" => {
-                    let time = format!("{}+", self.memory.heard.as_deref().unwrap_or_default());
-                    self.model.word = Some((value.parse().unwrap(), time));
+                    let time = format!("{}+", self.state.applied_override.as_deref().unwrap_or_default());
+                    self.model.count_override = Some((value.parse().unwrap(), time));
                 }
                 _ => panic!("{step}"),
             }

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use controller_api::GroupKind;
 
-use crate::shards::{Action, NewShard, Wanted};
+use crate::shards::{Action, DesiredShards, NewShard};
 
 const MAX_DESIRED: u8 = 3;
 pub(super) const MAX_SHARDS: usize = 10;
@@ -193,8 +193,8 @@ impl World {
         world.with(0, |first| Shard { added_bridges, ..first })
     }
 
-    pub(super) fn wanted(self) -> Wanted {
-        Wanted { shards: self.desired.into(), spares: self.spares.map(usize::from), at_once: false }
+    pub(super) fn wanted(self) -> DesiredShards {
+        DesiredShards { shards: self.desired.into(), spares: self.spares.map(usize::from), at_once: false }
     }
 
     pub(super) fn shards(self) -> impl Iterator<Item = (u8, Shard)> {

@@ -8,7 +8,7 @@ use rand::RngExt;
 use serde_json::json;
 
 use super::{
-    super::{Action, Shard, Wanted, plan},
+    super::{Action, DesiredShards, Shard, plan},
     DRAIN_DEADLINE, Object, Retry, World,
 };
 use crate::{
@@ -51,7 +51,7 @@ impl World {
     pub(super) fn reconcile_jitsi(&mut self) -> Result<(), Retry> {
         let observed_state = self.view();
         let list: Vec<_> = observed_state.iter().map(|(ordinal, object)| self.observe(*ordinal, object)).collect();
-        let plan = plan(Wanted { shards: self.wanted, ..Wanted::default() }, &list, &[].into(), None);
+        let plan = plan(DesiredShards { shards: self.wanted, ..DesiredShards::default() }, &list, &[].into(), None);
         for action in plan.actions {
             self.trace(|| format!("{action:?}"));
             let of = |name: &str| {
@@ -94,7 +94,7 @@ impl World {
             observed_state.drain_state,
             &drain::DrainInput {
                 wanted,
-                told: observed_state.published_state,
+                published_state: observed_state.published_state,
                 announced: observed_state.published_state.is_some(),
                 deadline: DRAIN_DEADLINE,
                 reports: Some(&reports),
@@ -110,8 +110,8 @@ impl World {
             published_ready && !other.drain && !other.deleting
         };
         let view = View {
-            answers: health,
-            told: observed_state.published_state,
+            health,
+            published_state: observed_state.published_state,
             silent_since,
             occupied: reports.conferences != Ok(0),
             bridges_run: false,
@@ -131,12 +131,12 @@ impl World {
             self.overdue.insert(ordinal);
         }
         let mut version = observed_state.version;
-        let (memory, observed) = (outcome.memory, observed_state.generation);
-        let changed = memory != observed_state.drain_state || silent_since != observed_state.silent_since;
+        let (drain_state, observed) = (outcome.drain_state, observed_state.generation);
+        let changed = drain_state != observed_state.drain_state || silent_since != observed_state.silent_since;
         if changed || observed_state.phase != Some(phase) || observed_state.observed != observed {
             self.trace(|| format!("x-{ordinal} is {phase:?}, {:?}", outcome.progress));
             version = self.write((ordinal, version), false, |object| {
-                object.drain_state = memory;
+                object.drain_state = drain_state;
                 object.silent_since = silent_since;
                 object.phase = Some(phase);
                 object.observed = observed;

@@ -41,7 +41,7 @@ fn changed_bounds_clamp_the_desired_count() {
     assert_eq!(reasons(&group.run_script("0:3Bounds")), ["BoundsMoved"]);
     // The minimum takes precedence over a lower maximum. A change of bounds starts no grace period.
     group.model.options.min = 9;
-    assert_eq!(group.run_script("1:9Bounds").memory.grace_until, None);
+    assert_eq!(group.run_script("1:9Bounds").state.grace_until, None);
 }
 
 #[test]
@@ -56,7 +56,7 @@ fn disabled_autoscaling_ignores_load_but_applies_overrides() {
 fn group_without_state_keeps_its_current_count() {
     for (count, wanted) in [(0, 2), (4, 4), (9, 6)] {
         let mut group = Group::new(bridges(), 0);
-        group.memory = ScalingState::default();
+        group.state = ScalingState::default();
         let decision = group.run_script(&format!("count={count} load= 0:{wanted}"));
         assert!(decision.notes.is_empty(), "the initial count is not a change");
     }
@@ -110,19 +110,19 @@ fn scheduled_period_keeps_more_spares_ready() {
 #[test]
 fn grace_period_ends_on_a_whole_second() {
     let mut model = bridges();
-    model.word = Some((4, "one".to_owned()));
-    let memory = ScalingState { desired: Some(3), ..ScalingState::default() };
+    model.count_override = Some((4, "one".to_owned()));
+    let state = ScalingState { desired: Some(3), ..ScalingState::default() };
     let now = at(0) + SignedDuration::from_millis(250);
     let decision = decide_unguarded(&ScalingInput {
         model: &model,
         step: Step::Fixed,
-        memory: &memory,
+        state: &state,
         count: 3,
         busy: 0,
         samples: &[],
         now,
     });
-    assert_eq!(decision.memory.grace_until, Some("2026-11-23T08:08:01Z".parse().unwrap()));
+    assert_eq!(decision.state.grace_until, Some("2026-11-23T08:08:01Z".parse().unwrap()));
 }
 
 #[test]

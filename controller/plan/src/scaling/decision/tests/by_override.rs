@@ -4,7 +4,7 @@ use super::*;
 fn override_applies_once_and_load_scales_from_there() {
     let mut group = Group::new(bridges(), 3);
     let decision = group.run_script("load=0.9 says=5 0:5Word");
-    assert_eq!((reasons(&decision), decision.memory.heard.as_deref()), (vec!["DesiredTaken"], Some("+")));
+    assert_eq!((reasons(&decision), decision.state.applied_override.as_deref()), (vec!["DesiredTaken"], Some("+")));
     // An override starts the grace period. After the grace period, load can change the count again.
     group.run_script("7:5 8:6Up load=0.1 16:5Down 24:4Down");
 }
@@ -29,15 +29,15 @@ fn override_is_clamped_to_the_bounds() {
 fn removing_an_override_changes_nothing() {
     let mut group = Group::new(bridges(), 3);
     group.run_script("says=5 0:5Word");
-    let removed_override = group.model.word.take();
+    let removed_override = group.model.count_override.take();
     group.run_script("1:5");
-    group.model.word = removed_override;
+    group.model.count_override = removed_override;
     assert!(group.run_script("2:5").notes.is_empty());
 }
 
 #[test]
 fn new_group_applies_an_override_immediately() {
     let mut group = Group::new(bridges(), 0);
-    group.memory = ScalingState::default();
+    group.state = ScalingState::default();
     group.run_script("says=4 0:4Word");
 }

@@ -21,12 +21,12 @@ fn period_sets_its_count_and_restores_the_previous_one() {
     let mut group = scheduled(None, &[work(5)], 3);
     let decision = group.run_script("59:3 60:5Schedule");
     assert_eq!(decision.notes, [Note::normal("SchedulePeriod", "jvb: scheduled period 'day' started: from 3 to 5",)]);
-    assert_eq!((decision.memory.period.as_deref(), decision.memory.base), (Some("day"), Some(3)));
+    assert_eq!((decision.state.period.as_deref(), decision.state.base), (Some("day"), Some(3)));
     // The period's count is applied only once, when the period starts. Load can change the count again after the grace
     // period.
     assert!(group.run_script("61:5 66:5").notes.is_empty());
     let decision = group.run_script("load=0.9 67:5 68:6Up 540:3Schedule");
-    assert_eq!((decision.memory.period, decision.memory.base), (None, None));
+    assert_eq!((decision.state.period, decision.state.base), (None, None));
 }
 
 #[test]
@@ -34,7 +34,7 @@ fn period_without_a_count_keeps_the_current_one() {
     let bounds = OptionsSpec { min_desired: Some(1), max_desired: Some(10), ..OptionsSpec::default() };
     let mut group = scheduled(None, &[period("day", 9, 17, bounds)], 3);
     let decision = group.run_script("60:3");
-    assert_eq!((decision.options.min, decision.options.max, decision.memory.base), (1, 10, None));
+    assert_eq!((decision.options.min, decision.options.max, decision.state.base), (1, 10, None));
     // The count is also kept when the period ends.
     group.run_script("load=0.9 68:4Up load=0.45 540:4");
 }
@@ -56,9 +56,9 @@ fn base_count_is_kept_across_adjacent_periods() {
     let without = |name, start, end| period(name, start, end, OptionsSpec::default());
     let periods = [period("morning", 9, 12, number(6)), period("noon", 12, 14, number(4)), without("late", 14, 16)];
     let mut group = scheduled(None, &periods, 3);
-    assert_eq!(group.run_script("60:6Schedule 240:4Schedule").memory.base, Some(3));
+    assert_eq!(group.run_script("60:6Schedule 240:4Schedule").state.base, Some(3));
     // A period that sets no count restores the count from before the first period.
-    assert_eq!(group.run_script("360:3Schedule").memory.base, None);
+    assert_eq!(group.run_script("360:3Schedule").state.base, None);
     // When the noon period ends, the count of 4 that load caused in the morning is restored, not the original count of
     // 3.
     let periods = [without("morning", 9, 12), period("noon", 12, 14, number(6))];
@@ -70,7 +70,7 @@ fn disabling_the_schedule_ends_the_active_period() {
     let mut group = scheduled(None, &[work(5)], 3);
     group.run_script("60:5Schedule");
     group.model.scheduler = false;
-    assert_eq!(group.run_script("61:3Schedule").memory.period, None);
+    assert_eq!(group.run_script("61:3Schedule").state.period, None);
 }
 
 #[test]
@@ -79,9 +79,9 @@ fn edited_period_applies_immediately_and_starts_the_grace_period() {
     group.run_script("60:5Schedule 100:5");
     group.model.schedule = schedule(None, &[work(4)]);
     let decision = group.run_script("101:4Schedule load=0.9 107:4 110:5Up");
-    assert_eq!((decision.memory.period.as_deref(), decision.memory.base), (Some("day"), Some(3)));
+    assert_eq!((decision.state.period.as_deref(), decision.state.base), (Some("day"), Some(3)));
     // If the status is from an earlier release and lacks the period's options, the period counts as unchanged.
-    group.memory.period_options = None;
+    group.state.period_options = None;
     assert!(group.run_script("load=0.45 118:5").notes.is_empty());
 }
 
@@ -108,15 +108,15 @@ fn smoothing_scales_down_in_steps_and_up_immediately() {
     let decision = group.run_script("60:6Schedule 540:6");
     assert_eq!(decision.notes[0].text, "jvb: scheduled period 'day' ended: from 6 down to 2 within 20m");
     let decision = group.run_script("544:6 545:5Schedule 550:4Schedule 555:3Schedule 559:3");
-    assert_eq!(decision.memory.base, Some(2), "the base count is kept during the ramp");
+    assert_eq!(decision.state.base, Some(2), "the base count is kept during the ramp");
     let decision = group.run_script("560:2Schedule");
-    assert_eq!((decision.memory.base, decision.memory.edge), (None, None));
+    assert_eq!((decision.state.base, decision.state.ramp), (None, None));
     // A ramp whose duration elapsed between two decisions is complete. A period boundary that does not change the count
     // starts no ramp.
     scheduled(Some("20m"), &[work(6)], 2).run_script("60:6Schedule 540:6 1100:2Schedule");
     let decision = scheduled(Some("20m"), &[work(3)], 3).run_script("60:3");
     assert_eq!(decision.notes[0].text, "jvb: scheduled period 'day' started: unchanged at 3");
-    assert_eq!(decision.memory.edge, None);
+    assert_eq!(decision.state.ramp, None);
 }
 
 #[test]
@@ -133,7 +133,7 @@ fn smoothing_also_lowers_the_maximum_in_steps() {
 fn override_cancels_a_ramp_and_lasts_until_the_period_ends() {
     let mut group = scheduled(Some("20m"), &[work(6)], 2);
     let decision = group.run_script("60:6Schedule 540:6 says=5 541:5Word 548:5 600:5");
-    assert_eq!((decision.memory.edge, decision.memory.base), (None, None));
+    assert_eq!((decision.state.ramp, decision.state.base), (None, None));
     scheduled(None, &[work(5)], 3).run_script("60:5Schedule says=6 100:6Word 540:3Schedule");
 }
 
@@ -141,7 +141,7 @@ fn override_cancels_a_ramp_and_lasts_until_the_period_ends() {
 fn high_load_cancels_a_ramp_and_low_load_can_outpace_it() {
     let mut group = scheduled(Some("60m"), &[work(6)], 2);
     let decision = group.run_script("60:6Schedule 540:6 555:5Schedule 556:5 load=0.9 557:6Up");
-    assert_eq!((decision.memory.edge, decision.memory.base), (None, None));
+    assert_eq!((decision.state.ramp, decision.state.base), (None, None));
     let faster = "60:6Schedule 540:6 load=0.01 548:5Down 556:4Down 564:3Down 572:2Down";
     scheduled(Some("60m"), &[work(6)], 2).run_script(faster);
 }
@@ -174,8 +174,8 @@ fn new_leader_resumes_periods_and_ramps() {
     for minutes in (0..700).step_by(3) {
         // The second group restores its state from the status before each decision.
         let mut status = GroupStatus::default();
-        write_state(&other.memory, &mut status);
-        other.memory = read_state(&status);
+        write_state(&other.state, &mut status);
+        other.state = read_state(&status);
         assert_eq!(one.decide_at(minutes), other.decide_at(minutes), "minute {minutes}");
     }
 }

@@ -1,18 +1,18 @@
-//! Makes room for a new shard, a proxy or a bridge that does not fit into the cluster.
+//! Frees capacity for a new shard, a proxy or a bridge that does not fit into the cluster.
 
 use std::time::Duration;
 
-use super::{Action, Health, Plan, Shard, Wanted, select::Selection};
+use super::{Action, DesiredShards, Health, Plan, Shard, select::Selection};
 use crate::capacity::{SETTLING_TIME, is_attempt_due};
 
 impl Shard {
     /// Returns whether this is a new shard whose essential pods do not fit.
-    pub(super) fn awaits_room(&self) -> bool {
+    pub(super) fn awaits_capacity(&self) -> bool {
         self.active() && self.health == Health::Starting && self.lacks_capacity_for.is_some()
     }
 
-    fn needs_room_now(&self) -> bool {
-        self.awaits_room() && self.lacks_capacity_for >= Some(SETTLING_TIME)
+    fn needs_capacity_now(&self) -> bool {
+        self.awaits_capacity() && self.lacks_capacity_for >= Some(SETTLING_TIME)
     }
 
     pub(super) fn is_empty(&self) -> bool {
@@ -29,17 +29,17 @@ impl Selection<'_> {
     }
 
     /// Gives up a new shard that holds capacity, but cannot start.
-    pub(super) fn make_room_for_meetings(&mut self) {
-        let last = self.targets.iter().rposition(|shard| shard.awaits_room());
+    pub(super) fn free_capacity_for_meetings(&mut self) {
+        let last = self.targets.iter().rposition(|shard| shard.awaits_capacity());
         self.gives_way = last.map(|index| self.targets.remove(index));
     }
 
     /// Gives up one shard for a new one that does not fit, if that costs no meeting.
-    pub(super) fn make_room(&mut self, wanted: Wanted, shards: &[Shard]) {
-        let Some(last) = self.targets.iter().rposition(|shard| shard.needs_room_now()) else { return };
+    pub(super) fn free_capacity(&mut self, desired: DesiredShards, shards: &[Shard]) {
+        let Some(last) = self.targets.iter().rposition(|shard| shard.needs_capacity_now()) else { return };
 
         // New shards can share the free capacity so that none of them starts.
-        if self.is_deadlocked() && self.targets.iter().filter(|shard| shard.awaits_room()).count() > 1 {
+        if self.is_deadlocked() && self.targets.iter().filter(|shard| shard.awaits_capacity()).count() > 1 {
             self.gives_way = Some(self.targets.remove(last));
             return;
         }
@@ -49,7 +49,7 @@ impl Selection<'_> {
         let is_dispensable = |old: &Shard| {
             let alternatives = serving().filter(|kept| kept.records_like(old)).count();
             match old.health {
-                Health::Serving => alternatives >= wanted.shards.max(2),
+                Health::Serving => alternatives >= desired.shards.max(2),
                 // The proxies send it no rooms, so it is missing already.
                 _ => old.is_refused && alternatives > 0,
             }
@@ -64,15 +64,15 @@ impl Selection<'_> {
 
     /// Returns whether no shard works, and all new shards wait for capacity.
     pub(super) fn is_deadlocked(&self) -> bool {
-        let is_hopeful = |shard: &Shard| match shard.health {
-            Health::Starting => !shard.awaits_room(),
+        let may_work = |shard: &Shard| match shard.health {
+            Health::Starting => !shard.awaits_capacity(),
             health => health <= Health::Unknown,
         };
-        self.awaits_room() && !self.kept().any(is_hopeful)
+        self.awaits_capacity() && !self.kept().any(may_work)
     }
 
-    pub(super) fn awaits_room(&self) -> bool {
-        self.targets.iter().any(|shard| shard.awaits_room())
+    pub(super) fn awaits_capacity(&self) -> bool {
+        self.targets.iter().any(|shard| shard.awaits_capacity())
     }
 }
 
