@@ -20,7 +20,7 @@ use super::{
     cloud::Clouds,
     definition::{self, Definition, GroupDefaults, MAX_GROUPS},
     group::{Group, StoredGroup, target},
-    store::{self, Location, Store},
+    store::{self, Location, Store, StoreError},
 };
 use crate::metrics::MachineMetrics;
 
@@ -46,7 +46,7 @@ pub struct Settings {
 }
 
 /// Reason why a group was not changed.
-#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[derive(Debug, thiserror::Error)]
 pub enum Error {
     #[error("the group does not exist")]
     NotFound,
@@ -57,8 +57,8 @@ pub enum Error {
     #[error("{0}")]
     Conflict(String),
     /// The state directory cannot be read or written.
-    #[error("{0}")]
-    Storage(String),
+    #[error(transparent)]
+    Storage(StoreError),
 }
 
 /// A group in memory. Hold its lock only briefly, and never two of them at once.
@@ -363,7 +363,7 @@ impl Groups {
     pub(super) async fn write(
         self: &Arc<Self>,
         permit: OwnedMutexGuard<()>,
-        write: impl FnOnce(&Self) -> Result<(), String> + Send + 'static,
+        write: impl FnOnce(&Self) -> Result<(), StoreError> + Send + 'static,
     ) -> Result<(), Error> {
         let groups = self.clone();
         let task = tokio::task::spawn_blocking(move || {
@@ -372,7 +372,7 @@ impl Groups {
             drop((groups, permit));
             result
         });
-        task.await.unwrap_or_else(|error| Err(error.to_string())).map_err(Error::Storage)
+        task.await.unwrap_or_else(|error| Err(StoreError::Task(error))).map_err(Error::Storage)
     }
 
     fn insert(&self, stored: StoredGroup, waiting_since: Timestamp) {

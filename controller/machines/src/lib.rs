@@ -19,8 +19,9 @@ mod store;
 mod testing;
 mod views;
 
-pub use self::{control::run, groups::Error};
 pub use self::{
+    control::run,
     group::Group,
-    groups::{Groups, Settings},
+    groups::{Error, Groups, Settings},
+    store::StoreError,
 };

@@ -50,7 +50,7 @@ impl From<Error> for Refusal {
         match error {
             Error::NotFound => Self::NotFound(error.to_string()),
             Error::Invalid(why) | Error::Conflict(why) => Self::invalid(Problem::body("", why, None)),
-            Error::Storage(why) => Self::Failed(why),
+            Error::Storage(error) => Self::Failed(error.to_string()),
         }
     }
 }

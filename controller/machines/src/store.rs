@@ -18,6 +18,7 @@ use std::{
 
 use common::atomic_file;
 use serde::{Deserialize, Serialize, de::DeserializeOwned};
+use tokio::task::JoinError;
 
 use super::{
     cloud::Scope,
@@ -29,6 +30,23 @@ const MAX_FILE_BYTES: u64 = 32 * 1024 * 1024;
 /// Maximum length of the percent-encoded group name in a file name. It leaves room for a hash and the extension within
 /// the 255 bytes that file systems allow.
 const MAX_STEM_LEN: usize = 200;
+
+/// Why the state directory cannot be used. The message is for the operator.
+#[derive(Debug, thiserror::Error)]
+pub enum StoreError {
+    #[error("cannot {action} {}: {source}", .path.display())]
+    Io { action: &'static str, path: PathBuf, source: io::Error },
+    #[error("the state directory {} is in use by another process", .0.display())]
+    Locked(PathBuf),
+    /// The task that writes has panicked or was cancelled.
+    #[error(transparent)]
+    Task(JoinError),
+}
+
+/// Returns a function that adds the failed action and its path to an I/O error.
+fn io_error(action: &'static str, path: &Path) -> impl Fn(io::Error) -> StoreError + Copy {
+    move |source| StoreError::Io { action, path: path.to_owned(), source }
+}
 
 /// A provider's name, and the part of its cloud whose machines one list call returns.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -54,16 +72,14 @@ pub(super) struct Store {
 
 impl Store {
     /// Creates and locks the directory.
-    pub(super) fn open(root: &Path) -> Result<Self, String> {
-        let failed = |error: io::Error| format!("cannot use the state directory {}: {error}", root.display());
+    pub(super) fn open(root: &Path) -> Result<Self, StoreError> {
+        let failed = io_error("use the state directory", root);
         create_directory(&root.join("groups")).map_err(failed)?;
 
         let lock = OpenOptions::new().create(true).append(true).mode(0o600).open(root.join("lock")).map_err(failed)?;
         match lock.try_lock() {
             Ok(()) => {}
-            Err(TryLockError::WouldBlock) => {
-                return Err(format!("the state directory {} is in use by another process", root.display()));
-            }
+            Err(TryLockError::WouldBlock) => return Err(StoreError::Locked(root.to_owned())),
             Err(TryLockError::Error(error)) => return Err(failed(error)),
         }
 
@@ -73,9 +89,9 @@ impl Store {
     }
 
     /// Reads all groups. Files whose names do not end in `.json` are ignored.
-    pub(super) fn load(&self) -> Result<Contents, String> {
+    pub(super) fn load(&self) -> Result<Contents, StoreError> {
         let directory = self.root.join("groups");
-        let failed = |error: io::Error| format!("cannot read {}: {error}", directory.display());
+        let failed = io_error("read", &directory);
 
         let mut contents = Contents::default();
         for entry in fs::read_dir(&directory).map_err(failed)? {
@@ -94,14 +110,14 @@ impl Store {
     }
 
     /// Replaces a group's file atomically.
-    pub(super) fn save(&self, group: &StoredGroup) -> Result<(), String> {
+    pub(super) fn save(&self, group: &StoredGroup) -> Result<(), StoreError> {
         self.replace(&self.path(&group.definition.name), group)
     }
 
     /// Writes the groups from the groups file into a directory that has none, atomically. The groups file is loaded at
     /// startup only if there are no groups, so after a crash during a partial write the remaining groups would never be
     /// loaded.
-    pub(super) fn import(&self, groups: &[StoredGroup]) -> Result<(), String> {
+    pub(super) fn import(&self, groups: &[StoredGroup]) -> Result<(), StoreError> {
         let staging = self.root.join("tmp/groups");
         let directory = self.root.join("groups");
 
@@ -124,17 +140,17 @@ impl Store {
             atomic_file::sync_directory(&self.root)
         };
 
-        import().map_err(|error| format!("cannot write {}: {error}", directory.display()))
+        import().map_err(io_error("write", &directory))
     }
 
     /// Deletes a group's file.
-    pub(super) fn remove(&self, name: &str) -> Result<(), String> {
+    pub(super) fn remove(&self, name: &str) -> Result<(), StoreError> {
         let path = self.path(name);
         let removed = match fs::remove_file(&path) {
             Err(error) if error.kind() != io::ErrorKind::NotFound => Err(error),
             _ => atomic_file::sync_directory(&self.root.join("groups")),
         };
-        removed.map_err(|error| format!("cannot delete {}: {error}", path.display()))
+        removed.map_err(io_error("delete", &path))
     }
 
     pub(super) fn load_locations(&self) -> Result<Vec<Location>, String> {
@@ -147,12 +163,12 @@ impl Store {
         locations.map_err(|error| format!("{}: {error}", path.display()))
     }
 
-    pub(super) fn save_locations(&self, locations: &[Location]) -> Result<(), String> {
+    pub(super) fn save_locations(&self, locations: &[Location]) -> Result<(), StoreError> {
         self.replace(&self.root.join("scopes.json"), &locations)
     }
 
     /// Checks that a file can be written.
-    pub(super) fn probe(&self) -> Result<(), String> {
+    pub(super) fn probe(&self) -> Result<(), StoreError> {
         self.replace(&self.root.join("tmp/probe"), &FORMAT)
     }
 
@@ -161,8 +177,8 @@ impl Store {
     }
 
     /// Replaces a file atomically. The caller must prevent concurrent calls.
-    fn replace(&self, path: &Path, content: &impl Serialize) -> Result<(), String> {
-        self.write_file(path, content).map_err(|error| format!("cannot write {}: {error}", path.display()))
+    fn replace(&self, path: &Path, content: &impl Serialize) -> Result<(), StoreError> {
+        self.write_file(path, content).map_err(io_error("write", path))
     }
 
     fn write_file(&self, path: &Path, content: &impl Serialize) -> io::Result<()> {

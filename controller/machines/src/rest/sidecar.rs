@@ -219,7 +219,7 @@ async fn complete_reconfiguration(
 }
 
 fn failure(name: &str, error: &Error) -> SidecarOutcome {
-    if *error == Error::NotFound {
+    if matches!(error, Error::NotFound) {
         return SidecarOutcome::Unknown;
     }
     tracing::warn!(%error, group = name, "cannot store a sidecar's message");
