@@ -9,7 +9,7 @@ use controller_plan::{
 };
 use controller_rest::{
     audit::{self, Entry, Item},
-    sidecar::state::SidecarState,
+    sidecar::SidecarState,
 };
 use jiff::{SignedDuration, Timestamp};
 use serde::{Deserialize, Serialize};

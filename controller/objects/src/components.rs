@@ -12,7 +12,6 @@ mod outside;
 pub mod prosody;
 pub mod proxy;
 pub mod services;
-pub(crate) mod shared;
 mod subtitles;
 pub(crate) mod turn;
 mod visitors;
@@ -21,6 +20,15 @@ mod whiteboard;
 
 use self::definition::Definition;
 use crate::{model::ShardModel, resources::shard::WiredShard};
+
+/// The variable with the addresses that a bridge advertises to clients.
+pub(crate) const ADVERTISED: &str = "JVB_ADVERTISE_IPS";
+
+/// The variable for JVM system properties. The controller configures bridges with these properties, which override the
+/// configuration files, so that `custom-jvb.conf` remains free for the user's settings.
+pub(crate) const JAVA_OPTIONS: &str = "JDK_JAVA_OPTIONS";
+
+pub(crate) const XMPP_PORT: i32 = 5222;
 
 /// All components. Add new ones at the end: this list determines the order of Prosody's variables, and reordering those
 /// variables restarts Prosody.

@@ -13,8 +13,8 @@ use super::{
     group::ScalingGroup,
     refusal::Refusal,
     sidecar::{
+        SidecarState,
         report::{Details, StatsReport},
-        state::SidecarState,
     },
     wire::Command,
 };

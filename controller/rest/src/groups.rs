@@ -1,7 +1,6 @@
 //! Handlers of the routes under `/groups`.
 
 mod actions;
-mod extract;
 mod full;
 
 use std::{collections::BTreeMap, sync::Arc};
@@ -13,7 +12,6 @@ use axum::{
 };
 use serde_json::{Value, json};
 
-use self::extract::{Api, JsonResult, Name};
 use super::{
     audit,
     backend::{Backend, Edit},
@@ -23,6 +21,10 @@ use super::{
     refusal::Refusal,
     report,
 };
+
+type JsonResult = Result<Json<Value>, Refusal>;
+type Api = State<Arc<dyn Backend>>;
+type Name = Path<String>;
 
 pub(super) fn router() -> Router<Arc<dyn Backend>> {
     Router::new()

@@ -12,8 +12,8 @@ use controller_rest::{
     backend::{SidecarMessage, SidecarReply},
     metrics::SidecarOutcome,
     sidecar::{
+        SidecarState,
         report::{Details, StatsReport},
-        state::SidecarState,
     },
     wire::Command,
 };

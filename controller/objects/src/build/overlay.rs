@@ -14,7 +14,7 @@ use serde_json::{Value, json};
 
 use crate::{
     checks::problems::Problems,
-    components::shared::JAVA_OPTIONS,
+    components::JAVA_OPTIONS,
     model::{Component, Overlay, Problem},
 };
 

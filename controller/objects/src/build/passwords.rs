@@ -13,7 +13,7 @@ use kube::ResourceExt;
 use crate::{
     components::{
         self,
-        turn::{common::CREDENTIALS, sidecar},
+        turn::{CREDENTIALS, sidecar},
     },
     model::{JitsiModel, ShardModel},
     resources::{

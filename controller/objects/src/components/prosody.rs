@@ -56,7 +56,7 @@ impl Definition for Prosody {
 
     fn shard_wiring(&self, model: &ShardModel) -> Option<Wiring> {
         let mut listeners = vec![
-            Listener::tcp(super::shared::XMPP_PORT, &[Client::XmppClients]),
+            Listener::tcp(super::XMPP_PORT, &[Client::XmppClients]),
             Listener::tcp(objects::HTTP_PORT, &[Client::Pods(Component::Web), Client::Prometheus]).with_metrics("http"),
         ];
         if model.visitors.is_some() {

@@ -1,10 +1,9 @@
 //! The TURN server of a Jitsi, for participants who can reach only TCP port 443.
 //!
 //! coturn runs as a second container in each media router's pod. The router terminates TLS and passes the connection to
-//! coturn. Every bridge advertises [`common::PEER_IP`], which coturn maps to the router in its own pod. coturn rejects
-//! all peers outside the pod, so it cannot be used as an open relay.
+//! coturn. Every bridge advertises [`PEER_IP`], which coturn maps to the router in its own pod. coturn rejects all
+//! peers outside the pod, so it cannot be used as an open relay.
 
-pub(crate) mod common;
 pub(crate) mod objects;
 pub(crate) mod sidecar;
 mod validate;
@@ -12,6 +11,7 @@ mod validate;
 use controller_api::ShardTemplate;
 
 use super::definition::Definition;
+pub(crate) use crate::resources::secrets::TURN_CREDENTIALS_KEY as CREDENTIALS;
 use crate::{
     checks::{dependency::Dependency, input::SpecInput, problems::Problems},
     model::{Component, JitsiModel, ShardModel},
@@ -21,6 +21,10 @@ use crate::{
         wiring::{Descriptor, OwnVariables, Wiring},
     },
 };
+
+/// The address under which TURN clients reach a bridge. It is reserved for documentation (RFC 5737), so no network
+/// routes it.
+pub(crate) const PEER_IP: &str = "192.0.2.1";
 
 pub(super) struct Turn;
 

@@ -13,9 +13,9 @@ use controller_api::ShardTemplate;
 use k8s_openapi::api::core::v1::PodTemplateSpec;
 
 use super::{
+    XMPP_PORT,
     definition::Definition,
     prosody::objects::{HTTP_PORT, S2S_PORT},
-    shared::XMPP_PORT,
 };
 use crate::{
     checks::{dependency::Dependency, input::SpecInput, problems::Problems},

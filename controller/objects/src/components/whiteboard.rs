@@ -1,7 +1,5 @@
 //! The whiteboard server (excalidraw-backend). It only relays changes between browsers, which hold the drawing.
 
-mod objects;
-
 use controller_api::{JitsiSpec, ShardTemplate};
 
 use super::{definition::Definition, services::WHITEBOARD};
@@ -11,9 +9,12 @@ use crate::{
     resources::{
         input::JitsiInput,
         object::Object,
+        pod::{self, Parts},
         wiring::{Client, Descriptor, Listener, Wiring},
     },
 };
+
+const METRICS_PORT: i32 = 9090;
 
 pub(super) struct Whiteboard;
 
@@ -35,12 +36,23 @@ impl Definition for Whiteboard {
     fn jitsi_wiring(&self, model: &JitsiModel) -> Option<Wiring> {
         model.services.whiteboard.as_ref()?;
         let mut wiring = WHITEBOARD.wiring();
-        wiring.listeners.push(Listener::tcp(objects::METRICS_PORT, &[Client::Prometheus]).with_metrics("metrics"));
+        wiring.listeners.push(Listener::tcp(METRICS_PORT, &[Client::Prometheus]).with_metrics("metrics"));
         Some(wiring)
     }
 
     fn jitsi_objects(&self, input: &JitsiInput<'_>) -> Vec<Object> {
         let model = input.model;
-        model.services.whiteboard.iter().flat_map(|pod| WHITEBOARD.objects(model, pod, objects::parts())).collect()
+        model.services.whiteboard.iter().flat_map(|pod| WHITEBOARD.objects(model, pod, parts())).collect()
+    }
+}
+
+fn parts() -> Parts {
+    Parts {
+        // The image's default command compiles the server first, which fails on a read-only root file system.
+        args: Some(vec!["node".to_owned(), "dist/index.js".to_owned()]),
+        ports: vec![pod::port("metrics", METRICS_PORT)],
+        // The server ignores SIGTERM and has nothing to save. A longer grace period would only delay its successor.
+        grace: Some(1),
+        ..Parts::default()
     }
 }

@@ -6,7 +6,7 @@ use axum::{
 };
 use serde_json::json;
 
-use super::extract::{Api, JsonResult, Name};
+use super::{Api, JsonResult, Name};
 use crate::{backend::InstanceState, body::Body, edit, refusal::Refusal};
 
 pub(super) async fn launch_protected(State(backend): Api, Path(name): Name, body: Body) -> JsonResult {

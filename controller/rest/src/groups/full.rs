@@ -4,7 +4,7 @@ use axum::{Json, extract::State, http::StatusCode, response::IntoResponse};
 use controller_api::{GroupKind, OptionsSpec};
 use controller_plan::scaling::full::{Direction, FullGroup, FullRequest, FullScalingResponse, full_scaling as plan};
 
-use super::extract::Api;
+use super::Api;
 use crate::{
     backend::Edit,
     body::Body,

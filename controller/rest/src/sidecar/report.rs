@@ -7,7 +7,7 @@ use controller_plan::{
 use jiff::{SignedDuration, Timestamp};
 use serde_json::Value;
 
-use super::state::{SidecarState, sanitize, sanitize_text};
+use super::{SidecarState, sanitize, sanitize_text};
 use crate::refusal::Problem;
 
 /// Interval at which an unchanged report is stored again, so that readers can see that the instance is alive.

@@ -8,7 +8,7 @@ use controller_kubernetes::rest::instance::{Instance, SIDECAR};
 use controller_plan::machines::{List, Listed, Power};
 use controller_rest::{
     report::group_report,
-    sidecar::{report::StatsReport, state::SidecarState},
+    sidecar::{SidecarState, report::StatsReport},
 };
 
 use super::*;

@@ -8,7 +8,7 @@ use k8s_openapi::{
 
 use super::balancer::{self, without_controller};
 use crate::{
-    components::{media_router::objects::PORT as ROUTER_PORT, shared::ADVERTISED, turn::common::PEER_IP},
+    components::{ADVERTISED, media_router::objects::PORT as ROUTER_PORT, turn::PEER_IP},
     model::{BridgesModel, Component, ShardModel},
     resources::{
         bare_pod::InstanceSettings,

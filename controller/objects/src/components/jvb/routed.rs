@@ -6,7 +6,7 @@ use controller_api::{ExposureType, Failover, JITSI_LABEL, MEDIA_LABEL, TURN_LABE
 
 use super::exposure;
 use crate::{
-    components::shared::JAVA_OPTIONS,
+    components::JAVA_OPTIONS,
     model::ShardModel,
     resources::{bare_pod::InstanceSettings, labels::Labels, object::checksum},
 };

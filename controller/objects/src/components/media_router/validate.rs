@@ -9,7 +9,7 @@ use crate::{
         pod::{self, Source, requests},
         problems::Problems,
     },
-    components::shared::JAVA_OPTIONS,
+    components::JAVA_OPTIONS,
     model::MediaModel,
 };
 

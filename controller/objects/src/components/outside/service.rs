@@ -7,7 +7,7 @@ use k8s_openapi::{
 
 use super::port;
 use crate::{
-    components::shared::XMPP_PORT,
+    components::XMPP_PORT,
     model::{Component, JitsiModel, OutsideModel, ShardModel},
     resources::{
         labels::{Labels, Target, jitsi_pods, shard_pods},

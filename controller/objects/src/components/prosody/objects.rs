@@ -7,7 +7,7 @@ use k8s_openapi::api::{
 
 use super::{accounts, brewery, ldap, shard_module};
 use crate::{
-    components::{outside, shared::XMPP_PORT},
+    components::{XMPP_PORT, outside},
     model::{Component, ShardModel},
     resources::{
         env,

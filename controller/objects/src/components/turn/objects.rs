@@ -5,7 +5,7 @@ use k8s_openapi::{
     apimachinery::pkg::apis::meta::v1::ObjectMeta,
 };
 
-use super::{common::CREDENTIALS, sidecar::PORT_NAME};
+use super::{CREDENTIALS, sidecar::PORT_NAME};
 use crate::{
     model::{Component, JitsiModel, TurnServerModel},
     resources::{

@@ -5,7 +5,7 @@ use k8s_openapi::api::core::v1::{
 };
 use serde_json::{Value, json};
 
-use super::common::{CREDENTIALS, PEER_IP};
+use super::{CREDENTIALS, PEER_IP};
 use crate::{
     components::proxy::common::{ADMIN_PORT, secret_volume},
     model::TurnServerModel,

@@ -3,14 +3,14 @@
 use controller_api::ShardTemplate;
 use k8s_openapi::api::core::v1::SecretKeySelector;
 
-use super::common::CREDENTIALS;
+use super::CREDENTIALS;
 use crate::{
     checks::{
         dependency::{self, Dependency},
         pod::requests,
         problems::Problems,
     },
-    components::shared::ADVERTISED,
+    components::ADVERTISED,
     model::{ShardModel, TurnServerModel},
     resources::secrets::turn_secret_name,
 };
