@@ -7,9 +7,9 @@ use crate::Note;
 
 /// A step of a [`Plan`](super::Plan).
 ///
-/// Actions are executed in order. If an action fails, or finds that the pod changed since it was read (`StoreDrainState` and
-/// `Delete` compare `uid` and `resourceVersion`), the remaining actions for that bridge are left to the next reconcile.
-/// Actions for other bridges continue.
+/// Actions are executed in order. If an action fails, or finds that the pod changed since it was read
+/// (`StoreDrainState` and `Delete` compare `uid` and `resourceVersion`), the remaining actions for that bridge are left
+/// to the next reconcile. Actions for other bridges continue.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Action {
     /// Create a pod with this name and host port. It is not an error if the pod already exists.

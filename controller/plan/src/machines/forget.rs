@@ -147,9 +147,9 @@ fn removal(input: &Input<'_>, snapshot: &Snapshot<'_>, machine: &Machine<'_>) ->
     snapshot.trusts_silence().then(lost)
 }
 
-/// Drops the record of one long-silent machine during an outage, to free a slot for a probe: a launch that tests whether
-/// sidecars can report. This happens only if the group is at its maximum and the provider has no list that could show
-/// that the machine is gone.
+/// Drops the record of one long-silent machine during an outage, to free a slot for a probe: a launch that tests
+/// whether sidecars can report. This happens only if the group is at its maximum and the provider has no list that
+/// could show that the machine is gone.
 fn free_slot_for_probe(input: &Input<'_>, snapshot: &Snapshot<'_>) -> Option<Event> {
     let is_full = usize::try_from(input.model.options.max).is_ok_and(|max| snapshot.state.size() >= max);
     let is_probing =
