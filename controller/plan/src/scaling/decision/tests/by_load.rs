@@ -49,7 +49,7 @@ fn disabled_autoscaling_ignores_load_but_applies_overrides() {
     let mut group = Group::new(bridges(), 3);
     group.model.autoscale = false;
     assert_eq!(group.run_script("load=0.9 0:3").why, "autoscaling is off");
-    group.run_script("says=5 1:5Word");
+    group.run_script("says=5 1:5Override");
 }
 
 #[test]
@@ -83,7 +83,7 @@ fn desired_count_is_busy_recorders_plus_spares() {
     Group::new(recorders(0), 0).run_script("0:0 busy=1 1:1Up");
     // Spares are added even during the grace period, so that the next recording need not wait. They are removed only
     // after the grace period.
-    Group::new(recorders(1), 1).run_script("says=4 0:4Word 7:4 busy=4 7:5Up busy=0 7:5 8:1Down");
+    Group::new(recorders(1), 1).run_script("says=4 0:4Override 7:4 busy=4 7:5Up busy=0 7:5 8:1Down");
 }
 
 #[test]

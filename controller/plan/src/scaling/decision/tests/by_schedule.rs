@@ -132,9 +132,9 @@ fn smoothing_also_lowers_the_maximum_in_steps() {
 #[test]
 fn override_cancels_a_ramp_and_lasts_until_the_period_ends() {
     let mut group = scheduled(Some("20m"), &[work(6)], 2);
-    let decision = group.run_script("60:6Schedule 540:6 says=5 541:5Word 548:5 600:5");
+    let decision = group.run_script("60:6Schedule 540:6 says=5 541:5Override 548:5 600:5");
     assert_eq!((decision.state.ramp, decision.state.base), (None, None));
-    scheduled(None, &[work(5)], 3).run_script("60:5Schedule says=6 100:6Word 540:3Schedule");
+    scheduled(None, &[work(5)], 3).run_script("60:5Schedule says=6 100:6Override 540:3Schedule");
 }
 
 #[test]
