@@ -177,13 +177,5 @@ impl FullChange {
     }
 }
 
-impl FullScalingResponse {
-    /// Returns the HTTP status: 200, or 206 if some changes could not be written.
-    #[must_use]
-    pub fn status(&self) -> u16 {
-        if self.groups_updated == self.groups_to_be_updated { 200 } else { 206 }
-    }
-}
-
 #[cfg(test)]
 mod tests;

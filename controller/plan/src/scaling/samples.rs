@@ -49,11 +49,6 @@ impl Samples {
         true
     }
 
-    /// Removes the samples of an instance that no longer counts, such as a draining one.
-    pub fn forget(&mut self, instance: &str) {
-        self.instances.remove(instance);
-    }
-
     /// Keeps only the instances for which `keep` returns true.
     pub fn retain(&mut self, mut keep: impl FnMut(&str) -> bool) {
         self.instances.retain(|instance, _| keep(instance));
@@ -78,18 +73,6 @@ impl Samples {
                 .collect::<Vec<_>>()
         };
         self.instances.iter().flat_map(of).collect()
-    }
-
-    /// Returns the number of samples.
-    #[must_use]
-    pub fn len(&self) -> usize {
-        self.instances.values().map(VecDeque::len).sum()
-    }
-
-    /// Returns whether there are no samples.
-    #[must_use]
-    pub fn is_empty(&self) -> bool {
-        self.instances.is_empty()
     }
 }
 
@@ -145,7 +128,7 @@ mod tests {
         for value in [f64::NAN, f64::INFINITY, f64::NEG_INFINITY, -0.1] {
             assert!(!samples.push(sample("a", 1, value)));
         }
-        assert!(samples.is_empty());
+        assert!(samples.list().is_empty());
     }
 
     #[test]
@@ -164,9 +147,9 @@ mod tests {
         let mut samples = Samples::default();
         samples.push(sample("a", 0, 0.1));
         samples.prune(Duration::MAX, at(60));
-        assert_eq!(samples.len(), 1);
+        assert_eq!(samples.list().len(), 1);
         samples.prune(Duration::from_secs(300), Timestamp::MAX);
-        assert!(samples.is_empty());
+        assert!(samples.list().is_empty());
     }
 
     #[test]
@@ -176,7 +159,7 @@ mod tests {
         for seconds in 0..=last {
             samples.push(sample("a", seconds, 0.5));
         }
-        assert_eq!(samples.len(), MAX_SAMPLES_PER_INSTANCE);
+        assert_eq!(samples.list().len(), MAX_SAMPLES_PER_INSTANCE);
         let times: Vec<_> = samples.list().iter().map(|sample| sample.at.as_second() - at(0).as_second()).collect();
         assert_eq!((times[0], times[MAX_SAMPLES_PER_INSTANCE - 1]), (0, last));
         let widest = times.windows(2).map(|two| two[1] - two[0]).max().unwrap();
@@ -189,12 +172,11 @@ mod tests {
     }
 
     #[test]
-    fn forget_and_retain_remove_instances() {
+    fn retain_removes_instances() {
         let mut samples = Samples::default();
-        for instance in ["a", "b", "c"] {
+        for instance in ["b", "c"] {
             samples.push(sample(instance, 0, 0.5));
         }
-        samples.forget("a");
         samples.retain(|instance| instance != "b");
         assert_eq!(samples.list(), [sample("c", 0, 0.5)]);
     }

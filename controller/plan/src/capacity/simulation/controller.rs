@@ -237,7 +237,7 @@ impl Controller {
             let instance = pod.uid.to_string();
             let value = measure.load(&pod.process.report(now)).unwrap();
             match pod.drain_state.drain_since {
-                Some(_) => shard.samples.forget(&instance),
+                Some(_) => shard.samples.retain(|other| other != instance),
                 None => _ = shard.samples.push(Sample { instance, at: now, value }),
             }
         }

@@ -66,18 +66,15 @@ fn groups_without_scheduler_are_ignored_and_scheduled_groups_are_listed_as_skipp
     let plan = full_scaling(&request(Direction::Up, desired(5)), &groups);
     assert_eq!(plan.changes.iter().map(|change| change.name.as_str()).collect::<Vec<_>>(), ["a", "b"]);
     let response = respond(plan, 1);
-    assert_eq!(response.status(), 206);
     let wanted = serde_json::json!({"groupsToBeUpdated": 2, "groupsUpdated": 1,
         "skippedGroups": [{"name": "own", "reason": "Group uses scheduled scaling"}]});
     assert_eq!(serde_json::to_value(&response).unwrap(), wanted);
 }
 
 #[test]
-fn status_is_200_when_no_write_is_missing() {
+fn response_omits_an_empty_list_of_skipped_groups() {
     let response = respond(full_scaling(&request(Direction::Up, desired(5)), &[group("a")]), 1);
-    assert_eq!(response.status(), 200);
     assert_eq!(serde_json::to_string(&response).unwrap(), r#"{"groupsToBeUpdated":1,"groupsUpdated":1}"#);
-    assert_eq!(respond(FullPlan::default(), 0).status(), 200);
 }
 
 #[test]
