@@ -30,7 +30,9 @@ pub(crate) trait Definition {
     }
 
     /// Returns the Secrets and ConfigMaps that the component's settings refer to. They are checked and watched.
-    fn dependencies(&self, spec: &ShardTemplate) -> Vec<Dependency>;
+    fn dependencies(&self, _spec: &ShardTemplate) -> Vec<Dependency> {
+        Vec::new()
+    }
 
     /// Checks the component's settings in a shard's spec and stores them, with defaults applied, in `model`.
     ///

@@ -3,11 +3,11 @@
 mod objects;
 pub mod pads;
 
-use controller_api::{JitsiSpec, PadNames, ShardTemplate};
+use controller_api::{JitsiSpec, PadNames};
 
 use super::{definition::Definition, services::ETHERPAD};
 use crate::{
-    checks::{defaults::Defaults, dependency::Dependency, problems::Problems},
+    checks::{defaults::Defaults, problems::Problems},
     model::{EtherpadModel, JitsiModel},
     resources::{
         input::JitsiInput,
@@ -24,10 +24,6 @@ pub(super) struct Etherpad;
 impl Definition for Etherpad {
     fn descriptor(&self) -> &'static Descriptor {
         &ETHERPAD.descriptor
-    }
-
-    fn dependencies(&self, _spec: &ShardTemplate) -> Vec<Dependency> {
-        Vec::new()
     }
 
     fn validate_jitsi(&self, spec: &JitsiSpec, defaults: &Defaults, model: &mut JitsiModel, problems: &mut Problems) {

@@ -2,14 +2,13 @@
 
 mod objects;
 
-use controller_api::{SIGNALLING_REVISION, ShardTemplate};
+use controller_api::SIGNALLING_REVISION;
 use k8s_openapi::api::core::v1::PodTemplateSpec;
 
 pub(crate) use self::objects::LOAD_REDISTRIBUTION;
 use super::definition::Definition;
 use crate::{
     checks::{
-        dependency::Dependency,
         input::SpecInput,
         pod::{requests, require_rest_api},
         problems::Problems,
@@ -33,10 +32,6 @@ impl Definition for Jicofo {
             passwords: objects::PASSWORDS,
             variables: OwnVariables::None,
         }
-    }
-
-    fn dependencies(&self, _spec: &ShardTemplate) -> Vec<Dependency> {
-        Vec::new()
     }
 
     fn validate_shard(&self, input: &SpecInput<'_>, model: &mut ShardModel, problems: &mut Problems) {

@@ -14,12 +14,12 @@ pub(crate) mod stop_hook;
 pub(crate) mod stress;
 mod validate;
 
-use controller_api::{JitsiSpec, ShardTemplate};
+use controller_api::JitsiSpec;
 use k8s_openapi::api::core::v1::PodTemplateSpec;
 
 use super::definition::Definition;
 use crate::{
-    checks::{defaults::Defaults, dependency::Dependency, input::SpecInput, pod::require_rest_api, problems::Problems},
+    checks::{defaults::Defaults, input::SpecInput, pod::require_rest_api, problems::Problems},
     model::{Component, JitsiModel, ShardModel, Strategy},
     resources::{
         bare_pod::InstanceSettings,
@@ -61,10 +61,6 @@ impl Definition for Jvb {
             passwords: objects::PASSWORDS,
             variables: OwnVariables::Exclusive(VARIABLE_PREFIXES),
         }
-    }
-
-    fn dependencies(&self, _spec: &ShardTemplate) -> Vec<Dependency> {
-        Vec::new()
     }
 
     fn validate_shard(&self, input: &SpecInput<'_>, model: &mut ShardModel, problems: &mut Problems) {

@@ -3,11 +3,9 @@
 pub(crate) mod objects;
 mod validate;
 
-use controller_api::ShardTemplate;
-
 use super::{definition::Definition, proxy::common::admin_listener, turn};
 use crate::{
-    checks::{dependency::Dependency, input::SpecInput, problems::Problems},
+    checks::{input::SpecInput, problems::Problems},
     model::{Component, JitsiModel, ShardModel},
     resources::{
         input::JitsiInput,
@@ -26,10 +24,6 @@ impl Definition for MediaRouter {
             passwords: &[],
             variables: OwnVariables::None,
         }
-    }
-
-    fn dependencies(&self, _spec: &ShardTemplate) -> Vec<Dependency> {
-        Vec::new()
     }
 
     fn validate_shard(&self, input: &SpecInput<'_>, model: &mut ShardModel, problems: &mut Problems) {

@@ -7,11 +7,11 @@ pub(super) mod port;
 mod service;
 mod validate;
 
-use controller_api::{JitsiSpec, ShardTemplate};
+use controller_api::JitsiSpec;
 
 use super::definition::Definition;
 use crate::{
-    checks::{defaults::Defaults, dependency::Dependency, input::SpecInput, problems::Problems},
+    checks::{defaults::Defaults, input::SpecInput, problems::Problems},
     model::{Component, JitsiModel, ShardModel},
     resources::{
         input::{JitsiInput, ShardContext},
@@ -30,10 +30,6 @@ impl Definition for Outside {
             passwords: &[],
             variables: OwnVariables::None,
         }
-    }
-
-    fn dependencies(&self, _spec: &ShardTemplate) -> Vec<Dependency> {
-        Vec::new()
     }
 
     fn validate_shard(&self, input: &SpecInput<'_>, model: &mut ShardModel, problems: &mut Problems) {

@@ -6,12 +6,12 @@ mod objects;
 mod routes;
 mod validate;
 
-use controller_api::{JitsiSpec, ShardTemplate};
+use controller_api::JitsiSpec;
 
 pub use self::routes::route_name;
 use super::definition::Definition;
 use crate::{
-    checks::{defaults::Defaults, dependency::Dependency, problems::Problems},
+    checks::{defaults::Defaults, problems::Problems},
     model::{Component, JitsiModel},
     resources::{
         input::JitsiInput,
@@ -33,10 +33,6 @@ impl Definition for Proxy {
             passwords: &[],
             variables: OwnVariables::None,
         }
-    }
-
-    fn dependencies(&self, _spec: &ShardTemplate) -> Vec<Dependency> {
-        Vec::new()
     }
 
     fn validate_jitsi(&self, spec: &JitsiSpec, defaults: &Defaults, model: &mut JitsiModel, problems: &mut Problems) {

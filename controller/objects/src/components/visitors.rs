@@ -9,7 +9,6 @@ pub(super) mod nginx;
 mod objects;
 mod validate;
 
-use controller_api::ShardTemplate;
 use k8s_openapi::api::core::v1::PodTemplateSpec;
 
 use super::{
@@ -18,7 +17,7 @@ use super::{
     prosody::objects::{HTTP_PORT, S2S_PORT},
 };
 use crate::{
-    checks::{dependency::Dependency, input::SpecInput, problems::Problems},
+    checks::{input::SpecInput, problems::Problems},
     model::{Component, ShardModel},
     resources::{
         env,
@@ -39,10 +38,6 @@ impl Definition for Visitors {
             passwords: &[],
             variables: OwnVariables::None,
         }
-    }
-
-    fn dependencies(&self, _spec: &ShardTemplate) -> Vec<Dependency> {
-        Vec::new()
     }
 
     fn validate_shard(&self, input: &SpecInput<'_>, model: &mut ShardModel, problems: &mut Problems) {

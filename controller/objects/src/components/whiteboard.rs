@@ -1,10 +1,10 @@
 //! The whiteboard server (excalidraw-backend). It only relays changes between browsers, which hold the drawing.
 
-use controller_api::{JitsiSpec, ShardTemplate};
+use controller_api::JitsiSpec;
 
 use super::{definition::Definition, services::WHITEBOARD};
 use crate::{
-    checks::{defaults::Defaults, dependency::Dependency, problems::Problems},
+    checks::{defaults::Defaults, problems::Problems},
     model::JitsiModel,
     resources::{
         input::JitsiInput,
@@ -21,10 +21,6 @@ pub(super) struct Whiteboard;
 impl Definition for Whiteboard {
     fn descriptor(&self) -> &'static Descriptor {
         &WHITEBOARD.descriptor
-    }
-
-    fn dependencies(&self, _spec: &ShardTemplate) -> Vec<Dependency> {
-        Vec::new()
     }
 
     fn validate_jitsi(&self, spec: &JitsiSpec, defaults: &Defaults, model: &mut JitsiModel, problems: &mut Problems) {
