@@ -26,10 +26,10 @@ pub fn owned_kinds(kinds: Kinds) -> Vec<GroupVersionKind> {
     .collect();
 
     if kinds.pod_monitor {
-        all.push(GroupVersionKind::gvk("monitoring.coreos.com", "v1", "PodMonitor"));
+        all.push(Kinds::pod_monitor_gvk());
     }
     if kinds.http_route {
-        all.push(GroupVersionKind::gvk("gateway.networking.k8s.io", "v1", "HTTPRoute"));
+        all.push(Kinds::http_route_gvk());
     }
     all
 }

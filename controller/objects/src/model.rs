@@ -221,6 +221,11 @@ pub struct ShardModel {
 }
 
 impl ShardModel {
+    /// Returns the fully qualified name of a Service in the shard's namespace.
+    pub(crate) fn service_host(&self, service: &str) -> String {
+        format!("{service}.{}.svc.{}", self.namespace, self.cluster_domain)
+    }
+
     /// Returns the pods without which the shard hosts no meeting.
     pub fn essential_pods(&self) -> [&PodModel; 4] {
         [&self.web.pod, &self.prosody, &self.jicofo, &self.bridges.pod]
@@ -251,8 +256,6 @@ pub struct ProxyModel {
     pub config: serde_json::Map<String, serde_json::Value>,
     /// Time over which a terminating proxy closes its tunnels.
     pub drain_window: Duration,
-    /// DNS domain of the cluster.
-    pub cluster_domain: String,
 }
 
 /// Desired state of the Ingress.

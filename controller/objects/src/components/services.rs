@@ -117,7 +117,7 @@ impl SharedService {
     /// Returns the address of the service in the form that its clients need. `shard` is any shard of the Jitsi.
     pub fn url(&self, jitsi: &str, shard: &ShardModel) -> String {
         // The name is fully qualified, because the resolver of nginx ignores search domains.
-        let host = format!("{}.{}.svc.{}:{}", self.name(jitsi), shard.namespace, shard.cluster_domain, self.port);
+        let host = format!("{}:{}", shard.service_host(&self.name(jitsi)), self.port);
         match self.address {
             Address::WebVariable(_) => format!("http://{host}"),
             Address::SubtitlesUrl => format!("ws://{host}/transcribe?sessionId={{{{MEETING_ID}}}}&sendBack=true"),

@@ -49,7 +49,7 @@ pub fn jitsi(jitsi: &Jitsi, defaults: &Defaults, existing: Option<&Existing>) ->
     }
 
     let (paused, graceful_upgrade, drain_deadline) = shard::reconcile_settings(&spec.reconcile, &mut problems);
-    let owner = Owner { kind: "Jitsi".to_owned(), name: name.clone(), uid: jitsi.uid().unwrap_or_default() };
+    let owner = Owner::of(jitsi);
     let namespace = jitsi.namespace().unwrap_or_else(|| "default".to_owned());
     account::check(spec, &namespace, defaults, &mut problems);
 

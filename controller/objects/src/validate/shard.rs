@@ -50,7 +50,7 @@ pub fn shard(shard: &JitsiShard, defaults: &Defaults, existing: Option<&Existing
         "must be at most 44 characters from a-z, 0-9 and '-', starting with a letter, such as 'meet-0'",
     );
 
-    let owner = Owner { kind: "JitsiShard".to_owned(), name: name.clone(), uid: shard.uid().unwrap_or_default() };
+    let owner = Owner::of(shard);
     let mut model = template(
         &SpecInput { spec: &shard.spec.template, groups: &shard.spec.groups, defaults, existing },
         ShardIdentity {

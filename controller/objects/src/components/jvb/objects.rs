@@ -199,5 +199,5 @@ pub(super) fn template(shard: &WiredShard<'_>, instance: &InstanceSettings) -> P
 /// preference, because the available host ports already limit the number of bridges per node.
 fn affinity(model: &ShardModel) -> Affinity {
     let away_from = |component| pod::away_from(pods_in_all_shards(model, component));
-    pod::anti_affinity(Vec::new(), vec![away_from(JVB), away_from(Component::Jibri)])
+    pod::anti_affinity(vec![away_from(JVB), away_from(Component::Jibri)])
 }

@@ -13,14 +13,12 @@
 
 use std::time::Duration;
 
-use k8s_openapi::api::core::v1::{ExecAction, Lifecycle, LifecycleHandler, PodTemplateSpec};
+use k8s_openapi::api::core::v1::{Lifecycle, PodTemplateSpec};
 
-use crate::resources::{bare_pod::EXIT_MARGIN_SECONDS, labels::Labels, object::checksum};
+use crate::resources::{bare_pod::EXIT_MARGIN_SECONDS, labels::Labels, object::checksum, pod};
 
 pub(super) fn lifecycle() -> Lifecycle {
-    let command = ["/bin/sh", "-c", include_str!("stop_hook.sh")].map(str::to_owned).to_vec();
-    let hook = LifecycleHandler { exec: Some(ExecAction { command: Some(command) }), ..Default::default() };
-    Lifecycle { pre_stop: Some(hook), ..Default::default() }
+    Lifecycle { pre_stop: Some(pod::hook(include_str!("stop_hook.sh"))), ..Default::default() }
 }
 
 /// Termination grace period of a bridge that waits up to `timeout` for its calls.

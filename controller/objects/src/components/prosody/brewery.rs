@@ -48,7 +48,7 @@ pub(super) fn add(model: &ShardModel, env: &mut Vec<EnvVar>, volumes: &mut Vec<(
 
     // Use the fully qualified name, because Prosody's resolver ignores search domains.
     let jicofo = labels::name(&model.name, Component::Jicofo);
-    let jicofo = format!("http://{jicofo}.{}.svc.{}:8888", model.namespace, model.cluster_domain);
+    let jicofo = format!("http://{}:8888", model.service_host(&jicofo));
 
     env.extend([env::value(MODULES, &all), env::value("ROOMPIN_JICOFO_URL", &jicofo)]);
     volumes.push(pod::file(VOLUME, &name(model), FILE, &format!("{DIRECTORY}/{FILE}"), None));

@@ -40,7 +40,7 @@ pub(super) fn config(model: &JitsiModel, proxy: &ProxyModel, has_room_key: bool)
         "admin": { "address": format!("[::]:{ADMIN_PORT}"), "token_file": format!("/etc/roompin/admin/{ADMIN_TOKEN_KEY}") },
         "cluster": {
             "listen": format!("[::]:{MESH_PORT}"),
-            "peers": [format!("{}.{}.svc.{}:{MESH_PORT}", mesh_name(model), model.namespace, proxy.cluster_domain)],
+            "peers": [format!("{}:{MESH_PORT}", model.sample.service_host(&mesh_name(model)))],
             "key_file": format!("/etc/roompin/mesh/{MESH_KEY_KEY}"),
         },
         "log": { "format": "json" },

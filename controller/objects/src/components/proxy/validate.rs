@@ -127,7 +127,6 @@ fn proxy(settings: &ProxySpec, spec: &JitsiSpec, defaults: &Defaults, problems: 
         external_traffic_policy: service.external_traffic_policy,
         config,
         drain_window,
-        cluster_domain: defaults.cluster_domain.clone(),
     }
 }
 

@@ -1,7 +1,7 @@
 //! The additions to a media router's pod: the coturn container, and the router's TLS listener in front of it.
 
 use k8s_openapi::api::core::v1::{
-    Container, ExecAction, Lifecycle, LifecycleHandler, PodTemplateSpec, Probe, SecretKeySelector, Volume, VolumeMount,
+    Container, Lifecycle, PodTemplateSpec, Probe, SecretKeySelector, Volume, VolumeMount,
 };
 use serde_json::{Value, json};
 
@@ -185,7 +185,5 @@ fn wait_for_router() -> Lifecycle {
         is_listening(ADMIN_PORT)
     );
 
-    let command = Some(["/bin/sh", "-c", &script].map(str::to_owned).to_vec());
-    let hook = LifecycleHandler { exec: Some(ExecAction { command }), ..Default::default() };
-    Lifecycle { pre_stop: Some(hook), ..Default::default() }
+    Lifecycle { pre_stop: Some(pod::hook(&script)), ..Default::default() }
 }

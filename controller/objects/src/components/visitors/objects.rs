@@ -35,14 +35,9 @@ fn stateful_set_name(model: &ShardModel, node: i32) -> String {
     if name.len() <= MAX_STATEFUL_SET_NAME { name } else { format!("{}-v{node}", model.name) }
 }
 
-/// Returns the fully qualified name of a Service, because the resolvers of Prosody and nginx ignore search domains.
-fn qualified(model: &ShardModel, service: &str) -> String {
-    format!("{service}.{}.svc.{}", model.namespace, model.cluster_domain)
-}
-
 /// Returns the host name of a node. `node` is its index, or an expression that expands to the index.
 pub(super) fn host(model: &ShardModel, node: impl std::fmt::Display) -> String {
-    qualified(model, &service_name(model, node))
+    model.service_host(&service_name(model, node))
 }
 
 pub(super) fn template(shard: &WiredShard<'_>, visitors: &VisitorsModel, node: i32) -> PodTemplateSpec {
@@ -52,7 +47,7 @@ pub(super) fn template(shard: &WiredShard<'_>, visitors: &VisitorsModel, node: i
     // participants, and Jicofo keeps sending visitors when all nodes are full.
     let limit = (2 * i64::from(visitors.per_node) + i64::from(visitors.after)).to_string();
     let index = node.to_string();
-    let main_server = qualified(model, &name(&model.name, Component::Prosody));
+    let main_server = model.service_host(&name(&model.name, Component::Prosody));
     let defaults = [
         ("PROSODY_MODE", "visitors"),
         ("PROSODY_VISITOR_INDEX", index.as_str()),

@@ -40,7 +40,7 @@ fn fully_qualified(model: &ShardModel, url: &str) -> Option<String> {
     let qualified = if host.ends_with(".svc") {
         format!("{host}.{domain}")
     } else if host.chars().all(|c| c.is_ascii_alphanumeric() || c == '-') {
-        format!("{host}.{}.svc.{domain}", model.namespace)
+        model.service_host(host)
     } else {
         return None;
     };

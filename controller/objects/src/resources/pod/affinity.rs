@@ -76,15 +76,15 @@ pub(crate) fn away_from(labels: Labels) -> PodAffinityTerm {
 
 /// Returns an affinity that prefers nodes without pods that have these labels.
 pub(crate) fn prefer_away_from(labels: Labels) -> Affinity {
-    anti_affinity(Vec::new(), vec![away_from(labels)])
+    anti_affinity(vec![away_from(labels)])
 }
 
-pub(crate) fn anti_affinity(required: Vec<PodAffinityTerm>, preferred: Vec<PodAffinityTerm>) -> Affinity {
+pub(crate) fn anti_affinity(preferred: Vec<PodAffinityTerm>) -> Affinity {
     let preferred =
         preferred.into_iter().map(|term| WeightedPodAffinityTerm { weight: 100, pod_affinity_term: term }).collect();
     Affinity {
         pod_anti_affinity: Some(PodAntiAffinity {
-            required_during_scheduling_ignored_during_execution: non_empty(required),
+            required_during_scheduling_ignored_during_execution: None,
             preferred_during_scheduling_ignored_during_execution: non_empty(preferred),
         }),
         ..Default::default()
