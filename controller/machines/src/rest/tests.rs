@@ -5,13 +5,12 @@ mod groups;
 mod parity;
 mod sidecars;
 
-use std::{path::Path, time::Duration};
+use std::path::Path;
 
 use axum::{
     body::{Body, to_bytes},
     http::{Request, header},
 };
-use controller_plan::machines::Timeouts;
 use serde_json::json;
 use tempfile::TempDir;
 use tower::ServiceExt;
@@ -22,6 +21,7 @@ use crate::{
     definition::GroupDefaults,
     groups::Settings,
     metrics::MachineMetrics,
+    testing,
 };
 
 const NOW: &str = "2027-01-15T08:00:00.000Z";
@@ -75,19 +75,7 @@ impl Fixture {
     fn with(configure: fn(&mut Settings)) -> Self {
         let directory = tempfile::tempdir().unwrap();
         write_groups_file(directory.path(), &[definition("bridges", "JVB"), definition("recorders", "jibri")]);
-        let mut settings = Settings {
-            state_directory: directory.path().join("state"),
-            groups_file: Some(directory.path().join("groups.json")),
-            defaults: GroupDefaults::default(),
-            timeouts: Timeouts::default(),
-            interval: Duration::from_secs(10),
-            list_interval: Duration::from_secs(240),
-            max_machines: 5,
-            max_untracked: 40,
-            allows_unused_shards: false,
-            scheduled_scaling: true,
-            dry_run: false,
-        };
+        let mut settings = Settings { max_machines: 5, ..testing::settings(directory.path()) };
         configure(&mut settings);
         let mut clouds = Clouds::default();
         clouds.insert("custom", Arc::new(UnusedCloud));

@@ -46,7 +46,13 @@ fn visitors() -> Jitsi {
     jitsi_resource(include_str!("../../../tests/data/visitors.yaml"))
 }
 
+/// Returns a Jitsi with this spec. Its domain defaults to `m.org`.
 pub(crate) fn from_spec(spec: &Value) -> Jitsi {
+    let mut spec = spec.clone();
+    if spec.get("domain").is_none() {
+        spec["domain"] = json!("m.org");
+    }
+
     serde_json::from_value(json!({
         "apiVersion": "apps.jit.si/v1alpha1", "kind": "Jitsi",
         "metadata": { "name": "meet", "namespace": "video", "uid": "1" }, "spec": spec,

@@ -9,18 +9,13 @@ use k8s_openapi::ByteString;
 use serde_json::{Value, json};
 
 use super::*;
-use crate::model::{JitsiModel, Strategy};
-
-fn resource(spec: &Value) -> Jitsi {
-    serde_json::from_value(json!({
-        "apiVersion": "apps.jit.si/v1alpha1", "kind": "Jitsi",
-        "metadata": { "name": "meet", "namespace": "video", "uid": "1" }, "spec": spec,
-    }))
-    .unwrap()
-}
+use crate::{
+    build::tests::{from_spec, jitsi_model, sample},
+    model::{JitsiModel, Strategy},
+};
 
 fn model(spec: &Value) -> JitsiModel {
-    jitsi(&resource(spec), &Defaults::default(), None).unwrap()
+    jitsi_model(&from_spec(spec))
 }
 
 /// The cases are in `tests/advice.yaml`.
@@ -30,9 +25,8 @@ fn invalid_and_ineffective_settings_are_reported() {
     let cases: Vec<Value> = serde_saphyr::from_str(&text).unwrap();
     let mut failures = String::new();
     for case in cases {
-        let mut spec = json!({"domain": "m.org"});
-        spec.as_object_mut().unwrap().extend(case["spec"].as_object().unwrap().clone());
-        let actual = match jitsi(&resource(&spec), &Defaults::default(), None) {
+        let spec = &case["spec"];
+        let actual = match jitsi(&from_spec(spec), &Defaults::default(), None) {
             Ok(model) => json!({"warned": model.warnings.iter().map(|one| &one.path).collect::<Vec<_>>()}),
             Err(Invalid(found)) => json!({"refused": found.iter().map(ToString::to_string).collect::<Vec<_>>()}),
         };
@@ -68,8 +62,7 @@ fn defaults_are_resolved() {
 
 #[test]
 fn sample_resolves_without_warnings() {
-    let sample: Jitsi = serde_saphyr::from_str(include_str!("../../../tests/data/sample.yaml")).unwrap();
-    let model = jitsi(&sample, &Defaults::default(), None).unwrap();
+    let model = jitsi_model(&sample());
     assert_eq!(model.region(0), Some("europe"));
     assert_eq!(model.sample.bridges.strategy, Strategy::Autoscaled { min: 1, max: 10 });
     assert_eq!(model.sample.recorders.as_ref().and_then(|r| r.group.spares), Some(1));
@@ -81,7 +74,7 @@ fn unusable_passwords_cause_a_warning_that_names_only_the_key() {
     let spec = json!({
         "domain": "m.org", "existingSecret": "mine", "jwt": { "appId": "a", "secret": { "name": "mine", "key": "jwt" } },
     });
-    let jitsi = resource(&spec);
+    let jitsi = from_spec(&spec);
     let warnings = |passwords: [&str; 3]| {
         let keys = ["JICOFO_AUTH_PASSWORD", "JVB_AUTH_PASSWORD", "jwt"];
         let data = keys.into_iter().zip(passwords).map(|(k, v)| (k.to_owned(), ByteString(v.into()))).collect();
@@ -131,7 +124,7 @@ fn dependencies_must_exist_with_their_keys() {
         .secrets
         .insert("mine".to_owned(), set(&["JICOFO_AUTH_PASSWORD", "JVB_AUTH_PASSWORD", "JIBRI_XMPP_PASSWORD"]));
     existing.config_maps.insert("look".to_owned(), set(&["custom-config.js"]));
-    let Invalid(found) = jitsi(&resource(&spec), &Defaults::default(), Some(&existing)).unwrap_err();
+    let Invalid(found) = jitsi(&from_spec(&spec), &Defaults::default(), Some(&existing)).unwrap_err();
     let found: Vec<String> = found.iter().map(ToString::to_string).collect();
     assert_eq!(
         found,
@@ -145,7 +138,7 @@ fn dependencies_must_exist_with_their_keys() {
 #[test]
 fn turn_server_requires_its_secret_in_existing_secret() {
     let turn = json!({ "host": "turn.m.org", "server": { "tlsSecretName": "mine" } });
-    let resource = resource(&json!({ "domain": "m.org", "existingSecret": "mine", "turn": turn }));
+    let resource = from_spec(&json!({ "domain": "m.org", "existingSecret": "mine", "turn": turn }));
     let keys = ["JICOFO_AUTH_PASSWORD", "JVB_AUTH_PASSWORD", "tls.crt", "tls.key"].map(str::to_owned).into();
     let existing = Existing { secrets: [("mine".to_owned(), keys)].into(), ..Existing::default() };
     assert_eq!(

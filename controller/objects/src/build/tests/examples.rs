@@ -14,10 +14,7 @@ pub(super) fn load() -> Vec<Example> {
     let entries: Vec<BTreeMap<String, Value>> = serde_saphyr::from_str(&text).unwrap();
     let example = |mut entry: BTreeMap<String, Value>| {
         let why = entry.remove("why").unwrap();
-        let mut spec = json!({"domain": "m.org"});
-        spec.as_object_mut()
-            .unwrap()
-            .extend(entry.remove("spec").iter().flat_map(|spec| spec.as_object().unwrap().clone()));
+        let spec = entry.remove("spec").unwrap_or_default();
         let jitsi = match entry.remove("of") {
             Some(name) if name == "sample" => sample(),
             Some(_) => maximal(),

@@ -21,10 +21,7 @@ fn every_java_program_gets_the_option_whatever_its_tag() {
 
 #[test]
 fn operators_java_options_are_kept() {
-    let jicofo = |mut spec: Value| {
-        spec["domain"] = json!("m.org");
-        variables(&build_shard(&shard_model(&from_spec(&spec)), None).jicofo)
-    };
+    let jicofo = |spec: Value| variables(&build_shard(&shard_model(&from_spec(&spec)), None).jicofo);
 
     let env = json!([{"name": "_JAVA_OPTIONS", "value": "-Da=b"}]);
     for spec in [

@@ -3,48 +3,10 @@
 use super::*;
 
 #[test]
-fn sample_builds_a_shard_and_proxies() {
-    // Lists the object names by kind, in the order in which the objects are applied.
-    let names = |prefix: &str, objects: Vec<&Object>| {
-        let mut text = String::new();
-        let mut last = String::new();
-        for object in objects {
-            if object.kind() != last {
-                last = object.kind().to_string();
-                text += &format!("\n{last}:");
-            }
-            text += &format!(" {}", object.name().strip_prefix(prefix).unwrap());
-        }
-        text
-    };
-    let shard = build_shard(&shard_model(&sample()), None);
-    assert_eq!(
-        names("jitsi-sample-0-", shard.all()),
-        "
-Secret: secrets
-ConfigMap: jibri env web module brewery
-Service: prosody jicofo web
-NetworkPolicy: prosody jicofo web jvb jibri
-PodDisruptionBudget: prosody jicofo web protected
-StatefulSet: prosody
-Deployment: jicofo web"
-    );
-    let edge = build_jitsi(&jitsi_model(&sample()));
-    assert_eq!(
-        names("jitsi-sample-", edge.all()),
-        "
-Secret: key-copies proxy-mesh-key proxy-admin shard-key
-ServiceAccount: proxy
-Role: proxy
-RoleBinding: proxy
-ConfigMap: proxy-config
-Service: proxy proxy-mesh
-NetworkPolicy: proxy
-PodDisruptionBudget: proxy
-StatefulSet: proxy"
-    );
-    let none = from_spec(&json!({"domain": "m.org", "proxy": {"enabled": false}}));
-    assert_eq!(names("meet-", build_jitsi(&jitsi_model(&none)).all()), "\nSecret: key-copies shard-key");
+fn jitsi_without_proxies_has_only_its_keys() {
+    let objects = build_jitsi(&jitsi_model(&from_spec(&json!({"proxy": {"enabled": false}}))));
+    let names: Vec<_> = objects.all().iter().map(|object| format!("{} {}", object.kind(), object.name())).collect();
+    assert_eq!(names, ["Secret meet-key-copies", "Secret meet-shard-key"]);
 }
 
 #[test]

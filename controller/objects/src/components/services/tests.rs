@@ -9,12 +9,6 @@ fn services() -> Jitsi {
     jitsi_resource(include_str!("../../../../tests/data/services.yaml"))
 }
 
-fn with(settings: &Value) -> Jitsi {
-    let mut spec = settings.clone();
-    spec["domain"] = json!("m.org");
-    from_spec(&spec)
-}
-
 fn deployment(jitsi: &Jitsi, name: &str) -> Object {
     all_objects(jitsi).into_iter().find(|object| object.kind() == "Deployment" && object.name() == name).unwrap()
 }
@@ -54,8 +48,11 @@ fn pod_templates_apply_to_the_services_and_not_to_the_shards() {
 #[test]
 fn disabled_services_change_nothing() {
     let disabled = json!({"whiteboard": {}, "etherpad": {"claimName": "pads"}, "subtitles": {"secretName": "speech"}});
-    assert_eq!(all_objects(&with(&disabled)), all_objects(&with(&json!({}))));
-    assert_eq!(jitsi_model(&with(&disabled)).shard_spec(None), jitsi_model(&with(&json!({}))).shard_spec(None));
+    assert_eq!(all_objects(&from_spec(&disabled)), all_objects(&from_spec(&json!({}))));
+    assert_eq!(
+        jitsi_model(&from_spec(&disabled)).shard_spec(None),
+        jitsi_model(&from_spec(&json!({}))).shard_spec(None)
+    );
 }
 
 #[test]
@@ -82,7 +79,7 @@ fn web_servers_receive_the_addresses_unless_the_user_sets_them() {
     assert_eq!(web["ETHERPAD_URL_BASE"], "http://meet-etherpad.jitsi.svc.cluster.local:9001");
 
     let own = json!({"ETHERPAD_URL_BASE": "http://pads", "ENABLE_SHARED_DOCUMENT_RANDOM_NAME": "0"});
-    let model = jitsi_model(&with(&json!({"etherpad": {"enabled": true, "names": "random"}, "variables": own})));
+    let model = jitsi_model(&from_spec(&json!({"etherpad": {"enabled": true, "names": "random"}, "variables": own})));
     assert_eq!(json!(model.template.variables), own);
     let warned: Vec<_> = model.warnings.iter().map(|warning| &warning.path).collect();
     assert_eq!(warned, ["spec.variables.ETHERPAD_URL_BASE", "spec.variables.ENABLE_SHARED_DOCUMENT_RANDOM_NAME"]);
@@ -90,7 +87,7 @@ fn web_servers_receive_the_addresses_unless_the_user_sets_them() {
 
 #[test]
 fn only_random_pad_names_and_subtitles_replace_shards() {
-    let revision = |settings: Value| signalling_revision(&shard_model(&with(&settings)));
+    let revision = |settings: Value| signalling_revision(&shard_model(&from_spec(&settings)));
     let plain = revision(json!({}));
     assert_eq!(revision(json!({"whiteboard": {"enabled": true}})), plain);
     assert_eq!(revision(json!({"etherpad": {"enabled": true, "names": "room"}})), plain);
@@ -112,7 +109,8 @@ fn etherpad_has_random_names_no_administrator_and_its_database_on_the_claim() {
     assert_eq!(variables(&etherpad)["DB_FILENAME"], "/data/etherpad.sq3");
     assert!(!variables(&etherpad).contains_key("ADMIN_PASSWORD"));
 
-    let postgres = with(&json!({"etherpad": {"enabled": true, "env": [{"name": "DB_TYPE", "value": "postgres"}]}}));
+    let postgres =
+        from_spec(&json!({"etherpad": {"enabled": true, "env": [{"name": "DB_TYPE", "value": "postgres"}]}}));
     let etherpad = deployment(&postgres, "meet-etherpad");
     assert_eq!(variables(&etherpad)["DB_TYPE"], "postgres");
     assert_eq!(template(&etherpad)["spec"]["volumes"], json!([{"name": "pads", "emptyDir": {}}]));
@@ -134,7 +132,7 @@ fn pads_need_a_claim_unless_the_spec_gives_them_a_place() {
         (own_volume, false),
     ] {
         etherpad["enabled"] = json!(true);
-        let built = deployment(&with(&json!({"etherpad": etherpad})), "meet-etherpad");
+        let built = deployment(&from_spec(&json!({"etherpad": etherpad})), "meet-etherpad");
         let pod = built.pod_template().unwrap().spec.as_ref().unwrap();
 
         assert_eq!(crate::components::etherpad::pads::are_in_pod(pod), needs_claim, "{etherpad}");

@@ -11,7 +11,7 @@ use crate::{
 const URL: &str = "wss://speech.m.org/?id={{MEETING_ID}}";
 
 fn with(subtitles: &Value, mut spec: Value) -> Jitsi {
-    (spec["domain"], spec["subtitles"]) = (json!("m.org"), subtitles.clone());
+    spec["subtitles"] = subtitles.clone();
     spec["subtitles"]["enabled"] = json!(true);
     from_spec(&spec)
 }

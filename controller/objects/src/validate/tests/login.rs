@@ -7,7 +7,7 @@ fn verdict(fields: &str, existing: Option<&Existing>) -> String {
     let spec: Value = serde_saphyr::from_str(&format!("{{domain: m.org, {fields}}}")).unwrap();
     let defaults =
         Defaults { service_account: Some(("video".to_owned(), "roompin".to_owned())), ..Defaults::default() };
-    match jitsi(&resource(&spec), &defaults, existing) {
+    match jitsi(&from_spec(&spec), &defaults, existing) {
         Ok(model) if model.warnings.is_empty() => "valid".to_owned(),
         Ok(model) => format!("warning {}", Invalid(model.warnings)),
         Err(invalid) => format!("error {invalid}"),
@@ -30,7 +30,7 @@ fn login_in_env_from_is_checked_too() {
         let spec = json!({"domain": "m.org", "prosody": {"envFrom": [{"secretRef": {"name": "extra"}}]}});
         let data = variables.iter().map(|(name, value)| ((*name).to_owned(), ByteString(value.as_bytes().to_vec())));
         let mut existing = Existing::default();
-        existing.insert(&dependencies(&resource(&spec).spec.template)[0], &data.collect());
+        existing.insert(&dependencies(&from_spec(&spec).spec.template)[0], &data.collect());
         verdict(&format!("prosody: {}", spec["prosody"]), Some(&existing))
     };
     let all = [("AUTH_TYPE", "ldap"), ("LDAP_URL", "ldaps://d"), ("ENABLE_AUTH", "1")];

@@ -8,11 +8,6 @@ use serde_json::{Value, json};
 use super::{FILES, MODULES, VOLUME};
 use crate::build::{Object, tests::*};
 
-fn jitsi(mut spec: Value) -> Jitsi {
-    spec["domain"] = json!("m.org");
-    from_spec(&spec)
-}
-
 fn prosody(jitsi: &Jitsi) -> Object {
     build_shard(&shard_model(jitsi), None).prosody
 }
@@ -39,7 +34,7 @@ fn every_lua_file_is_installed() {
 
 #[test]
 fn only_the_main_prosody_and_the_proxies_get_the_key() {
-    let objects = all_objects(&jitsi(json!({"visitors": {}, "existingSecret": "mine"})));
+    let objects = all_objects(&from_spec(&json!({"visitors": {}, "existingSecret": "mine"})));
     let mentioning = |text| -> Vec<_> {
         objects.iter().filter(|object| object.document().to_string().contains(text)).map(Object::name).collect()
     };
@@ -50,7 +45,7 @@ fn only_the_main_prosody_and_the_proxies_get_the_key() {
 
 #[test]
 fn proxy_image_does_not_change_the_configuration() {
-    let config = |proxy| find(&all_objects(&jitsi(json!({"proxy": proxy}))), "ConfigMap", "meet-proxy-config");
+    let config = |proxy| find(&all_objects(&from_spec(&json!({"proxy": proxy}))), "ConfigMap", "meet-proxy-config");
     let mirrored = config(json!({"image": "mirror.example.org/roompin:1"}));
 
     assert!(mirrored.to_string().contains("shard_module"));
@@ -67,13 +62,13 @@ fn custom_modules_are_kept() {
         (json!({"prosody": {"envFrom": sources, "env": [{"name": MODULES, "value": "c"}]}}), "roompin,c"),
         (json!({"prosody": {"envFrom": sources}}), "roompin,$(XMPP_MUC_MODULES)"),
     ] {
-        assert_eq!(variables(&prosody(&jitsi(spec)))[MODULES], modules);
+        assert_eq!(variables(&prosody(&from_spec(&spec)))[MODULES], modules);
     }
 }
 
 #[test]
 fn modules_from_env_from_default_to_none() {
-    let jitsi = jitsi(json!({"prosody": {"envFrom": [{"secretRef": {"name": "own"}}]}}));
+    let jitsi = from_spec(&json!({"prosody": {"envFrom": [{"secretRef": {"name": "own"}}]}}));
     let container = container(&prosody(&jitsi));
     let first_source = container["envFrom"][0]["configMapRef"]["name"].as_str().unwrap();
 
@@ -91,7 +86,7 @@ fn files_are_mounted_outside_custom_volumes() {
         (own, "/prosody-plugins-contrib/mod_roompin"),
         (overlay, "/prosody-plugins-contrib/mod_roompin"),
     ] {
-        assert_eq!(module_directory(&prosody(&jitsi(json!({"prosody": settings})))).unwrap(), directory);
+        assert_eq!(module_directory(&prosody(&from_spec(&json!({"prosody": settings})))).unwrap(), directory);
     }
 }
 
@@ -100,7 +95,7 @@ fn setting_that_prevents_the_installation_causes_a_warning() {
     let from_secret = json!({"env": [{"name": MODULES, "valueFrom": {"secretKeyRef": {"name": "a", "key": "b"}}}]});
 
     for settings in [from_secret, mounting(&["/etc/roompin/own"]), mounting(&super::MODULE_DIRECTORIES)] {
-        let jitsi = jitsi(json!({"prosody": settings}));
+        let jitsi = from_spec(&json!({"prosody": settings}));
         let warnings = jitsi_model(&jitsi).warnings;
 
         assert!(warnings.iter().any(|one| one.advice.contains("shard module is not installed")), "{warnings:?}");
