@@ -221,7 +221,7 @@ pub struct ShardModel {
 }
 
 impl ShardModel {
-    /// Returns the fully qualified name of a Service in the shard's namespace.
+    /// Returns the fully qualified name of a Service, because the resolvers of Prosody and nginx ignore search domains.
     pub(crate) fn service_host(&self, service: &str) -> String {
         format!("{service}.{}.svc.{}", self.namespace, self.cluster_domain)
     }
