@@ -160,7 +160,7 @@ async fn serve(
     });
     let caches = supervisor.spawn("caches", update_caches);
 
-    page.know(rest.clone());
+    page.attach(rest.clone());
     let known = Arc::downgrade(&rest);
     metrics.know_groups(move || known.upgrade().map(|rest| (rest.seen(), rest.load())).unwrap_or_default());
 

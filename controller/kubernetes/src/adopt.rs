@@ -136,13 +136,13 @@ async fn manage_recorder(context: &Context, pod: Pod, adoption: &Adoption) {
     // shows no session in a poll, and an external pod may lack a preStop hook that would let that recording finish.
     let no_session_since = None;
     let label = isolated.then_some(Busy::Busy);
-    let mut one = Recorder { label, lingers: false, no_session_since, ..recorder(&pod, None) };
+    let mut one = Recorder { label, has_long_grace: false, no_session_since, ..recorder(&pod, None) };
 
     let now = (context.clock)();
     if let Some(ip) = PodView(&pod).assigned_addresses().first()
         && let Ok(report) = context.pod_client.recorder(&ip.to_string(), adoption.port).await
     {
-        one.answer = Some(Report { at: Some(now), ..report });
+        one.response = Some(Report { at: Some(now), ..report });
     }
 
     let (states, _) = recorders::classify_all(std::slice::from_ref(&one), now);
@@ -166,7 +166,7 @@ async fn act(
     step: Action,
 ) -> Result<(), apply::Error> {
     if step == Action::Isolate {
-        let last_report = one.answer.clone().unwrap_or_default();
+        let last_report = one.response.clone().unwrap_or_default();
         let isolated = isolate(&context.client, pod, adoption, &last_report);
         return write(&context.leadership, "isolate a recorder", isolated).await.map(drop);
     }

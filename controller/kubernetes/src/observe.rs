@@ -134,12 +134,10 @@ pub(crate) async fn data(
             let secret = reader.get(&reader.api::<Secret>(namespace), name).await?;
             secret.map(|secret| (secret.metadata, secret.data.unwrap_or_default()))
         }
-        DependencyKind::ConfigMap => {
-            reader.get(&reader.api::<ConfigMap>(namespace), name).await?.map(|map| {
-                let text = map.data.into_iter().flatten().map(|(key, text)| (key, ByteString(text.into_bytes())));
-                (map.metadata, text.chain(map.binary_data.into_iter().flatten()).collect())
-            })
-        }
+        DependencyKind::ConfigMap => reader.get(&reader.api::<ConfigMap>(namespace), name).await?.map(|map| {
+            let text = map.data.into_iter().flatten().map(|(key, text)| (key, ByteString(text.into_bytes())));
+            (map.metadata, text.chain(map.binary_data.into_iter().flatten()).collect())
+        }),
     })
 }
 
@@ -287,7 +285,7 @@ pub async fn proxies(
         ProxyReport {
             pod: pod.name_any(),
             ready: PodView(pod).is_ready(),
-            answer: pod_client.shard(&ip, token, shard).await,
+            response: pod_client.shard(&ip, token, shard).await,
         }
     }));
 

@@ -149,7 +149,7 @@ pub struct ShardModel {
     /// Name of the Secret with the XMPP passwords.
     pub secret: String,
     /// Whether the controller generates the Secret with the XMPP passwords.
-    pub secret_is_ours: bool,
+    pub owns_secret: bool,
     /// The TURN server: variable prefix (`TURN` or `TURNS`), host and port.
     pub turn: Option<(&'static str, String, i32)>,
     /// The shared secret of the TURN server.
@@ -221,6 +221,11 @@ pub struct ShardModel {
 }
 
 impl ShardModel {
+    /// Returns the fully qualified name of a Service, because the resolvers of Prosody and nginx ignore search domains.
+    pub(crate) fn service_host(&self, service: &str) -> String {
+        format!("{service}.{}.svc.{}", self.namespace, self.cluster_domain)
+    }
+
     /// Returns the pods without which the shard hosts no meeting.
     pub fn essential_pods(&self) -> [&PodModel; 4] {
         [&self.web.pod, &self.prosody, &self.jicofo, &self.bridges.pod]
@@ -251,8 +256,6 @@ pub struct ProxyModel {
     pub config: serde_json::Map<String, serde_json::Value>,
     /// Time over which a terminating proxy closes its tunnels.
     pub drain_window: Duration,
-    /// DNS domain of the cluster.
-    pub cluster_domain: String,
 }
 
 /// Desired state of the Ingress.
@@ -355,7 +358,7 @@ impl JitsiModel {
             retire: false,
             groups: Vec::new(),
             reference_revisions: self.overlays.revisions.clone(),
-            conduct: ReconcileSettings {
+            reconcile: ReconcileSettings {
                 paused: self.paused,
                 suspend: false,
                 disable_graceful_upgrade: !self.graceful_upgrade,

@@ -1,7 +1,6 @@
 //! Handlers of the routes under `/groups`.
 
 mod actions;
-mod extract;
 mod full;
 
 use std::{collections::BTreeMap, sync::Arc};
@@ -13,7 +12,6 @@ use axum::{
 };
 use serde_json::{Value, json};
 
-use self::extract::{Api, JsonResult, Name};
 use super::{
     audit,
     backend::{Backend, Edit},
@@ -23,6 +21,10 @@ use super::{
     refusal::Refusal,
     report,
 };
+
+type JsonResult = Result<Json<Value>, Refusal>;
+type Api = State<Arc<dyn Backend>>;
+type Name = Path<String>;
 
 pub(super) fn router() -> Router<Arc<dyn Backend>> {
     Router::new()
@@ -75,7 +77,7 @@ async fn change(backend: &dyn Backend, name: &str, edit: Edit<'_>) -> JsonResult
 async fn upsert(State(backend): Api, Path(name): Name, body: Body) -> JsonResult {
     if body.0.get("name").and_then(Value::as_str) != Some(name.as_str()) {
         let why = "The request param group name must match group name in the body";
-        return Err(Refusal::Wrong(why.to_owned()));
+        return Err(Refusal::BadRequest(why.to_owned()));
     }
 
     backend.put(&name, &body.0).await?;
@@ -134,7 +136,7 @@ async fn instance_audit(State(backend): Api, Path(name): Name) -> JsonResult {
 }
 
 async fn reservations() -> Refusal {
-    Refusal::NotHere(
+    Refusal::NotImplemented(
         "reservations are for groups of type selenium-grid, which Roompin does not support; \
          request capacity with PUT /groups/:name/desired or a schedule",
     )

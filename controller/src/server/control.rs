@@ -28,11 +28,7 @@ use kube::{
     },
 };
 use serde::de::DeserializeOwned;
-use tokio::{
-    sync::watch,
-    task::JoinSet,
-    time::timeout,
-};
+use tokio::{sync::watch, task::JoinSet, time::timeout};
 use tracing::Instrument;
 
 use super::{
@@ -94,9 +90,13 @@ pub(super) async fn run(
     let mut controllers = pin!(
         async {
             tokio::join!(
-                setup.run::<Jitsi, _, _>(jitsis, |jitsi, runner| async move { reconcile::reconcile_jitsi(&runner, jitsi.meta()).await }),
+                setup.run::<Jitsi, _, _>(jitsis, |jitsi, runner| async move {
+                    reconcile::reconcile_jitsi(&runner, jitsi.meta()).await
+                }),
                 setup.run::<JitsiShard, _, _>(shards, |object, runner| shard(object, runner, context.clone())),
-                setup.run::<Groups, _, _>(groups, |shard, runner| async move { reconcile::reconcile_groups(&runner, shard.meta()).await }),
+                setup.run::<Groups, _, _>(groups, |shard, runner| async move {
+                    reconcile::reconcile_groups(&runner, shard.meta()).await
+                }),
             )
         }
         .fuse()
@@ -122,7 +122,11 @@ pub(super) async fn run(
 }
 
 /// Reconciles a shard and updates its metrics.
-async fn shard(object: Arc<DeserializeGuard<JitsiShard>>, runner: Arc<Runner>, context: Arc<Context>) -> Result<Action, Error> {
+async fn shard(
+    object: Arc<DeserializeGuard<JitsiShard>>,
+    runner: Arc<Runner>,
+    context: Arc<Context>,
+) -> Result<Action, Error> {
     let result = reconcile::reconcile_shard(&runner, object.meta()).await;
 
     let namespace = object.meta().namespace.as_deref().unwrap_or_default();

@@ -84,7 +84,8 @@ impl LiveObjects {
                 continue;
             }
 
-            let api: Api<DynamicObject> = Api::namespaced_with(reader.client.clone(), namespace, &ApiResource::from_gvk(kind));
+            let api: Api<DynamicObject> =
+                Api::namespaced_with(reader.client.clone(), namespace, &ApiResource::from_gvk(kind));
             // An object is created only after a fresh observation, which looks for it.
             if !reader.is_absent_from_cache(&api, name)
                 && let Some(found) = reader.get(&api, name).await?

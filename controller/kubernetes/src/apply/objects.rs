@@ -120,7 +120,8 @@ async fn check_names(client: &Client, changes: &[Change]) -> Result<(), Error> {
         if of_kind.len() == 1 {
             params = params.fields(&format!("metadata.name={}", target.name));
         }
-        let found = read(&format!("list {}", target.resource.plural), target.api(client).list_metadata(&params)).await?;
+        let found =
+            read(&format!("list {}", target.resource.plural), target.api(client).list_metadata(&params)).await?;
 
         for Change { target, owner, .. } in of_kind {
             let existing = found.iter().find(|existing| existing.name_any() == target.name);

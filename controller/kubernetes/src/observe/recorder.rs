@@ -28,7 +28,10 @@ pub fn recorder(pod: &Pod, revision: Option<&str>) -> Recorder {
         unready_since: unready_since(view),
         unreachable: is_unreachable(view),
         deleting: view.is_deleting(),
-        lingers: pod.metadata.deletion_grace_period_seconds.is_some_and(|left| left > i64::from(SHORT_GRACE_SECS)),
+        has_long_grace: pod
+            .metadata
+            .deletion_grace_period_seconds
+            .is_some_and(|left| left > i64::from(SHORT_GRACE_SECS)),
         current: revision.is_none_or(|revision| view.annotation(TEMPLATE_REVISION) == Some(revision)),
         label: label(pod),
         // An unchanged report is not written again, so the stored timestamp shows when the recorder first reported that

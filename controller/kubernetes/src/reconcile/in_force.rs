@@ -208,8 +208,7 @@ pub(super) async fn read<K: Specified>(
             && let Ok(parsed) = with_spec::<K>(&object, &earlier)
             && let Ok(valid) = parsed.validate(&context.defaults, None)
         {
-            let existing =
-                observe::existing(reader, namespace, &validate::dependencies(parsed.template())).await?;
+            let existing = observe::existing(reader, namespace, &validate::dependencies(parsed.template())).await?;
             has_usable_references = parsed.validate(&context.defaults, Some(&existing)).is_ok();
 
             spec = earlier;

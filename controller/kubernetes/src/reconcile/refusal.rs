@@ -52,7 +52,13 @@ impl Refusals {
 
     /// Records the result of other writes. Returns whether a refusal has begun or ended, so that the decision was based
     /// on the opposite.
-    pub(super) fn record(&self, uid: &str, subject: Subject, result: &Result<(), apply::Error>, now: Timestamp) -> bool {
+    pub(super) fn record(
+        &self,
+        uid: &str,
+        subject: Subject,
+        result: &Result<(), apply::Error>,
+        now: Timestamp,
+    ) -> bool {
         let mut all = self.0.lock();
         let key = (uid.to_owned(), subject);
 

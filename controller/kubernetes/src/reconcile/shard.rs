@@ -29,8 +29,8 @@ mod web_scaling;
 use controller_api::{JitsiShard, ShardStatus};
 use kube::{Api, Resource, ResourceExt, api::ObjectMeta, core::DeserializeGuard, runtime::controller::Action};
 
-pub use self::finalizer::release_shards_if_terminating;
 use self::decide::{ShardDecision, ShardWrites};
+pub use self::finalizer::release_shards_if_terminating;
 use super::{
     Context, Error, Runner,
     refusal::Subject,
@@ -102,7 +102,8 @@ impl ShardWrites {
         let Some(objects) = self.objects else { return Ok(self.requeue) };
         let result = executor.take(objects).await;
         let context = executor.context;
-        let is_status_outdated = context.state.refusals.record(executor.uid(), Subject::Objects, &result, context.now());
+        let is_status_outdated =
+            context.state.refusals.record(executor.uid(), Subject::Objects, &result, context.now());
 
         match result {
             // The whole namespace is being deleted, including Prosody and Jicofo.

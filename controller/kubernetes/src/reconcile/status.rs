@@ -94,7 +94,8 @@ impl WithCounts for JitsiStatus {
 
     fn is_progress_since(&self, old: &Self) -> bool {
         let decisions = |status: &Self| {
-            let Self { observed_generation, phase, desired_shards, autoscaling, rolled_out, .. } = status.without_counts();
+            let Self { observed_generation, phase, desired_shards, autoscaling, rolled_out, .. } =
+                status.without_counts();
             (observed_generation, phase, desired_shards, autoscaling, rolled_out, condition_states(&status.conditions))
         };
 
@@ -189,7 +190,8 @@ mod tests {
             conditions(&[], vec![crate::status::Fact::new(kind, holds, "Reason", "")], None, Timestamp::UNIX_EPOCH)
         };
 
-        let old = ShardStatus { phase: Some(Phase::Starting), conditions: with(kinds::BRIDGES, false), ..Default::default() };
+        let old =
+            ShardStatus { phase: Some(Phase::Starting), conditions: with(kinds::BRIDGES, false), ..Default::default() };
         let progress = ShardStatus { conditions: with(kinds::BRIDGES, true), ..old.clone() };
         assert_eq!(required(&old, old.clone()), None);
         assert_eq!(required(&old, progress.clone()), Some(Freshness::CaughtUp));

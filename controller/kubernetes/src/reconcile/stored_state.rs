@@ -20,7 +20,10 @@ use kube::{ResourceExt, api::ApiResource, core::GroupVersionKind};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
-use super::{refusal::Subject, step::{Executor, Step}};
+use super::{
+    refusal::Subject,
+    step::{Executor, Step},
+};
 use crate::{
     apply::{self, Error, LiveObjects, Target, Write, ownership},
     kube_client::reader::Reader,

@@ -4,7 +4,7 @@ use controller_api::{
     DRAIN_SINCE, GroupKind, PROTECTED_UNTIL, RECONFIGURE_REQUESTED, SHARD_LABEL, SHUTDOWN_REQUESTED, SHUTDOWN_SINCE,
 };
 use controller_plan::report::Report;
-use controller_rest::{backend::InstanceState, sidecar::state::SidecarState};
+use controller_rest::{backend::InstanceState, sidecar::SidecarState};
 use jiff::Timestamp;
 use k8s_openapi::api::core::v1::Pod;
 use kube::ResourceExt;

@@ -12,8 +12,8 @@ use controller_rest::{
     backend::{SidecarMessage, SidecarReply},
     metrics::SidecarOutcome,
     sidecar::{
+        SidecarState,
         report::{Details, StatsReport},
-        state::SidecarState,
     },
     wire::Command,
 };
@@ -169,7 +169,7 @@ fn record(
     }
 
     if let Some(report) = report {
-        known.state = SidecarState { name: known.state.name.clone(), ..report.said(&known.state) };
+        known.state = SidecarState { name: known.state.name.clone(), ..report.sidecar_state(&known.state) };
         group.observed.record_report(id, report.stats.clone(), known.state.shutdown_status, now);
         if let Some(membership) = report.membership {
             group.observed.record_membership(id, membership, now);
@@ -219,7 +219,7 @@ async fn complete_reconfiguration(
 }
 
 fn failure(name: &str, error: &Error) -> SidecarOutcome {
-    if *error == Error::NotFound {
+    if matches!(error, Error::NotFound) {
         return SidecarOutcome::Unknown;
     }
     tracing::warn!(%error, group = name, "cannot store a sidecar's message");

@@ -44,14 +44,9 @@ impl Samples {
 
         ring.insert(position.map_or(0, |index| index + 1), (at, value));
         if ring.len() > MAX_SAMPLES_PER_INSTANCE {
-            thin(ring);
+            downsample(ring);
         }
         true
-    }
-
-    /// Removes the samples of an instance that no longer counts, such as a draining one.
-    pub fn forget(&mut self, instance: &str) {
-        self.instances.remove(instance);
     }
 
     /// Keeps only the instances for which `keep` returns true.
@@ -79,18 +74,6 @@ impl Samples {
         };
         self.instances.iter().flat_map(of).collect()
     }
-
-    /// Returns the number of samples.
-    #[must_use]
-    pub fn len(&self) -> usize {
-        self.instances.values().map(VecDeque::len).sum()
-    }
-
-    /// Returns whether there are no samples.
-    #[must_use]
-    pub fn is_empty(&self) -> bool {
-        self.instances.is_empty()
-    }
 }
 
 /// Returns how long a group's samples must be kept. This covers the options of all scheduled periods, so that the
@@ -108,7 +91,7 @@ pub fn retention(model: &GroupModel) -> Duration {
 
 /// Reduces an instance's samples by one, by dropping the sample whose neighbours are closest together in time. Unlike
 /// dropping the oldest sample, this keeps the whole time span evenly covered.
-fn thin(ring: &mut VecDeque<(Timestamp, f64)>) {
+fn downsample(ring: &mut VecDeque<(Timestamp, f64)>) {
     let gap = |index: &usize| ring[index + 1].0.duration_since(ring[index - 1].0);
     if let Some(index) = (1..ring.len().saturating_sub(1)).min_by_key(gap) {
         ring.remove(index);
@@ -145,7 +128,7 @@ mod tests {
         for value in [f64::NAN, f64::INFINITY, f64::NEG_INFINITY, -0.1] {
             assert!(!samples.push(sample("a", 1, value)));
         }
-        assert!(samples.is_empty());
+        assert!(samples.list().is_empty());
     }
 
     #[test]
@@ -164,9 +147,9 @@ mod tests {
         let mut samples = Samples::default();
         samples.push(sample("a", 0, 0.1));
         samples.prune(Duration::MAX, at(60));
-        assert_eq!(samples.len(), 1);
+        assert_eq!(samples.list().len(), 1);
         samples.prune(Duration::from_secs(300), Timestamp::MAX);
-        assert!(samples.is_empty());
+        assert!(samples.list().is_empty());
     }
 
     #[test]
@@ -176,7 +159,7 @@ mod tests {
         for seconds in 0..=last {
             samples.push(sample("a", seconds, 0.5));
         }
-        assert_eq!(samples.len(), MAX_SAMPLES_PER_INSTANCE);
+        assert_eq!(samples.list().len(), MAX_SAMPLES_PER_INSTANCE);
         let times: Vec<_> = samples.list().iter().map(|sample| sample.at.as_second() - at(0).as_second()).collect();
         assert_eq!((times[0], times[MAX_SAMPLES_PER_INSTANCE - 1]), (0, last));
         let widest = times.windows(2).map(|two| two[1] - two[0]).max().unwrap();
@@ -189,12 +172,11 @@ mod tests {
     }
 
     #[test]
-    fn forget_and_retain_remove_instances() {
+    fn retain_removes_instances() {
         let mut samples = Samples::default();
-        for instance in ["a", "b", "c"] {
+        for instance in ["b", "c"] {
             samples.push(sample(instance, 0, 0.5));
         }
-        samples.forget("a");
         samples.retain(|instance| instance != "b");
         assert_eq!(samples.list(), [sample("c", 0, 0.5)]);
     }

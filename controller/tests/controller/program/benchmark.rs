@@ -159,13 +159,19 @@ async fn cost_under_changing_load() {
         let start = Instant::now();
         for number in created..jitsis {
             let metadata = json!({"name": format!("site{number}")});
-            let jitsi = json!({"apiVersion": "apps.jit.si/v1alpha1", "kind": "Jitsi", "metadata": metadata, "spec": spec});
+            let jitsi =
+                json!({"apiVersion": "apps.jit.si/v1alpha1", "kind": "Jitsi", "metadata": metadata, "spec": spec});
             kit.api().post("apps.jit.si/v1alpha1/jitsis", &jitsi).await.ok();
         }
 
-        while kit.jitsis().list(&ListParams::default()).await.unwrap().iter().any(|jitsi| {
-            jitsi.status.as_ref().is_none_or(|status| status.phase != Some(Phase::Ready))
-        }) {
+        while kit
+            .jitsis()
+            .list(&ListParams::default())
+            .await
+            .unwrap()
+            .iter()
+            .any(|jitsi| jitsi.status.as_ref().is_none_or(|status| status.phase != Some(Phase::Ready)))
+        {
             assert!(start.elapsed() < kit.timeout, "the Jitsis did not become ready");
             sleep(Duration::from_secs(3)).await;
         }

@@ -137,7 +137,7 @@ async fn audits_have_every_field() {
     let shard = kit.shards().get("meet-0").await.unwrap();
     let change = Change { by: ScaleCause::Up, from: 2, to: 3, periods: vec![Some(0.9), Some(0.85)] };
     for entry in [
-        Entry::scaled(&change, 2, "stress 0.9"),
+        Entry::from_count_change(&change, 2, "stress 0.9"),
         Entry::Launched { instances: vec!["meet-0-jvb-2".to_owned()], count: 2, desired: 3 },
     ] {
         controller_kubernetes::audit::append(&kit.client(), None, &shard, GroupKind::Jvb, &[Item { at: now, entry }])

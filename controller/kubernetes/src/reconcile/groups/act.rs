@@ -25,10 +25,10 @@ use serde_json::{Value, json};
 
 use super::{
     bridges,
-    state::GroupsState,
     create::{create, lacks_default_disk_space},
     group::{Group, GroupPlan},
     pod_state,
+    state::GroupsState,
 };
 use crate::{
     apply::{self, patching, read, write},
@@ -64,7 +64,7 @@ pub(super) async fn execute(context: &Context, observed: &GroupsState, group_pla
         versions: BTreeMap::new(),
         notes: group_plan.notes.clone(),
     };
-    context.state.store_ongoing_reasons(observed.uid(), group.kind, &group_plan.plan.lasting);
+    context.state.store_ongoing_reasons(observed.uid(), group.kind, &group_plan.plan.ongoing_notes);
 
     // Such a pod counts as outdated. Its replacement may be created only in a later reconcile.
     if observed.pods_of(group.kind).any(lacks_default_disk_space) {
@@ -120,9 +120,11 @@ fn audit_entries(group_plan: &GroupPlan, skipped: &BTreeSet<String>) -> Vec<Entr
     for action in &group_plan.plan.actions {
         match action {
             Action::Create { name, .. } if !skipped.contains(name) => created.push(name.clone()),
-            Action::Remember { name, memory, .. } if !skipped.contains(name) && memory.drain_since.is_some() => {
+            Action::StoreDrainState { name, drain_state, .. }
+                if !skipped.contains(name) && drain_state.drain_since.is_some() =>
+            {
                 let before = group_plan.members.iter().find(|member| member.bridge.name == *name);
-                if before.is_some_and(|member| member.bridge.memory.drain_since.is_none()) {
+                if before.is_some_and(|member| member.bridge.drain_state.drain_since.is_none()) {
                     retired.push(name.clone());
                 }
             }
@@ -211,13 +213,13 @@ impl PlanExecutor<'_> {
                 };
                 self.create(settings).await
             }
-            Action::Remember { name, uid, memory } => {
-                let mut memory = memory.clone();
+            Action::StoreDrainState { name, uid, drain_state } => {
+                let mut drain_state = drain_state.clone();
                 if is_jigasi {
                     // Jigasi has no drain mode, so draining it means shutting it down.
-                    memory.shutdown_since = memory.shutdown_since.or(memory.drain_since);
+                    drain_state.shutdown_since = drain_state.shutdown_since.or(drain_state.drain_since);
                 }
-                self.store_drain_state(name, uid, &memory).await
+                self.store_drain_state(name, uid, &drain_state).await
             }
             // Jigasi has only a shutdown command, which cannot be reverted.
             Action::Drain { name } | Action::Shutdown { name } if is_jigasi => {
@@ -305,8 +307,8 @@ impl PlanExecutor<'_> {
         Ok(())
     }
 
-    async fn store_drain_state(&mut self, name: &str, uid: &str, memory: &BridgeDrainState) -> Result<(), Error> {
-        self.patch(name, uid, json!({"annotations": pod_state::drain_annotations(memory)})).await
+    async fn store_drain_state(&mut self, name: &str, uid: &str, drain_state: &BridgeDrainState) -> Result<(), Error> {
+        self.patch(name, uid, json!({"annotations": pod_state::drain_annotations(drain_state)})).await
     }
 
     /// Patches a pod's metadata. The patch fails if the pod's UID or resourceVersion has changed since this reconcile

@@ -94,7 +94,7 @@ async fn address(observed: &GroupsState, service: &Service) -> Result<BalancerAd
         return Err(format!("DNS to resolve {}, the host name of Service {name}", ingress_hosts.join(", ")));
     }
 
-    Ok(BalancerAddress { said: ingress_hosts, addresses: addresses.into_iter().collect() })
+    Ok(BalancerAddress { ingress_hosts, addresses: addresses.into_iter().collect() })
 }
 
 /// Returns the IP address or host name of each ingress point in the Service's status, sorted.
@@ -117,7 +117,10 @@ fn ports(service: &Service) -> BTreeSet<i32> {
 ///
 /// # Errors
 /// Fails if the bridges cannot be listed or the Service cannot be updated.
-pub(super) async fn allocate_port<'a>(context: &'a Context, observed: &GroupsState) -> Result<(MutexGuard<'a, ()>, i32), Error> {
+pub(super) async fn allocate_port<'a>(
+    context: &'a Context,
+    observed: &GroupsState,
+) -> Result<(MutexGuard<'a, ()>, i32), Error> {
     let guard = context.state.lock_ports().await;
     let (label, scope) = scope(observed);
     let taken = ports_in_use(context, &observed.model.namespace, &format!("{label}={scope}")).await?;
@@ -127,7 +130,11 @@ pub(super) async fn allocate_port<'a>(context: &'a Context, observed: &GroupsSta
     Ok((guard, port))
 }
 
-pub(super) async fn restore_ports(context: &Context, observed: &GroupsState, missing: &BTreeSet<i32>) -> Result<(), Error> {
+pub(super) async fn restore_ports(
+    context: &Context,
+    observed: &GroupsState,
+    missing: &BTreeSet<i32>,
+) -> Result<(), Error> {
     if missing.is_empty() {
         return Ok(());
     }

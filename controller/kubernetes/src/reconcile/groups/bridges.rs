@@ -10,18 +10,14 @@ use controller_objects::{
 };
 use controller_plan::bridges::Rules;
 use k8s_openapi::api::core::v1::{Pod, Service};
-use kube::{
-    Api, ResourceExt,
-    api::ApiResource,
-    core::PartialObjectMeta,
-};
+use kube::{Api, ResourceExt, api::ApiResource, core::PartialObjectMeta};
 use serde_json::json;
 use tokio::sync::MutexGuard;
 
 use super::{
     balancer::{self, Balancer},
-    state::GroupsState,
     group::{Group, scaled_to_zero},
+    state::GroupsState,
 };
 use crate::{
     apply::{self, Target, Write, creating, ownership, read, write},
@@ -154,7 +150,8 @@ fn is_unowned(service: &Service) -> bool {
 
 /// Makes the pod the owner of its Service, so that the Service is deleted with the pod.
 pub(super) fn transfer_service_to_pod(pod: &Pod) -> Write {
-    let owner = json!([{"apiVersion": "v1", "kind": "Pod", "name": pod.name_any(), "uid": pod.uid(), "controller": true}]);
+    let owner =
+        json!([{"apiVersion": "v1", "kind": "Pod", "name": pod.name_any(), "uid": pod.uid(), "controller": true}]);
     let service = Target::new(ApiResource::erase::<Service>(&()), &pod.metadata);
     Write::merge("patch", service, json!({"metadata": {"ownerReferences": owner}}))
 }
@@ -165,8 +162,11 @@ pub(super) async fn own_services(reader: &Reader, observed: &GroupsState) -> Res
         return Ok(None);
     }
 
-    let selector =
-        format!("{SHARD_LABEL}={},app.kubernetes.io/component=jvb,{}", observed.model.name, build::controller_selector());
+    let selector = format!(
+        "{SHARD_LABEL}={},app.kubernetes.io/component=jvb,{}",
+        observed.model.name,
+        build::controller_selector()
+    );
     Ok(Some(reader.list(&reader.api(&observed.model.namespace), &selector).await?))
 }
 
@@ -182,8 +182,9 @@ pub(super) fn repair_services(observed: &GroupsState, found: &[Service], new_pod
 
         // A Service that was restored from a backup can have a different node port from the one that its bridge
         // advertises. Such a Service is deleted, and the next reconcile creates it with the advertised port.
-        let has_its_port =
-            |pod: &Pod| build::advertised_port(&observed.model.bridges, pod).is_none_or(|own| Some(own) == port(service));
+        let has_its_port = |pod: &Pod| {
+            build::advertised_port(&observed.model.bridges, pod).is_none_or(|own| Some(own) == port(service))
+        };
         writes.push(match observed.pods_of(GroupKind::Jvb).find(|pod| pod.name_any() == name && has_its_port(pod)) {
             Some(pod) => transfer_service_to_pod(pod),
             None => Write::delete(Target::of(service), service.uid()),

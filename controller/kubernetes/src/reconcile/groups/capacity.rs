@@ -19,7 +19,11 @@ pub(super) struct Capacity {
 }
 
 impl Capacity {
-    pub(super) async fn observe(context: &Context, reader: &Reader, observed: &GroupsState) -> Result<Self, apply::Error> {
+    pub(super) async fn observe(
+        context: &Context,
+        reader: &Reader,
+        observed: &GroupsState,
+    ) -> Result<Self, apply::Error> {
         let is_unreachable = |name: &str| observed.nodes.get(name).is_some_and(NodeState::is_unreachable);
         let refusal = |component| if component == Component::Jvb { observed.refusal(GroupKind::Jvb) } else { None };
         let own = placements(&observed.pods, is_unreachable, refusal);

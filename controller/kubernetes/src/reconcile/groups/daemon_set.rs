@@ -40,7 +40,8 @@ enum Command {
 }
 
 fn bridges(observed: &GroupsState) -> impl Iterator<Item = PodView<'_>> {
-    let of_daemon_set = observed.pods.iter().filter(|pod| pod.owner_references().iter().any(|one| one.kind == "DaemonSet"));
+    let of_daemon_set =
+        observed.pods.iter().filter(|pod| pod.owner_references().iter().any(|one| one.kind == "DaemonSet"));
     of_daemon_set.map(PodView).filter(|pod| pod.component() == Some("jvb") && !pod.is_deleting())
 }
 

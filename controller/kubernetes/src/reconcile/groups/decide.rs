@@ -52,7 +52,8 @@ pub(super) fn decide(observed: Observed) -> GroupsDecision {
 }
 
 fn plan(observation: GroupsObservation) -> GroupsUpdate {
-    let GroupsObservation { state, capacity, groups, bridge_error, recorders, bridge_services, daemon_set } = observation;
+    let GroupsObservation { state, capacity, groups, bridge_error, recorders, bridge_services, daemon_set } =
+        observation;
     let observed = &state;
 
     let mut plans = Vec::new();
@@ -79,7 +80,8 @@ fn plan(observation: GroupsObservation) -> GroupsUpdate {
         }
     }
 
-    let mut repairs = Vec::from_iter(bridge_services.map(|found| bridges::repair_services(observed, &found, &new_bridges)));
+    let mut repairs =
+        Vec::from_iter(bridge_services.map(|found| bridges::repair_services(observed, &found, &new_bridges)));
     if observed.model.jitsi.is_none() {
         repairs.push(recordings::correct_buckets(&observed.pods, &observed.model));
     }

@@ -10,7 +10,7 @@ use controller_api::{GroupKind, GroupStatus, STATE_LABEL};
 use controller_objects::build::BalancerAddress;
 use controller_plan::{
     Note,
-    bridge_group::{BridgeGroup, Outcome},
+    bridge_group::{BridgeGroup, BridgeGroupOutcome},
     bridges::{self, Bridge, BridgeDrainState, BridgeStatus, MAX_REPORT_AGE, NODE_DRAIN_BLOCKED, Plan, Rules, State},
     capacity::Allowance,
     report::Report,
@@ -23,7 +23,7 @@ use k8s_openapi::api::core::v1::Pod;
 use kube::ResourceExt;
 use serde_json::Value;
 
-use super::{state::GroupsState, pod_state};
+use super::{pod_state, state::GroupsState};
 use crate::{
     observe::{
         PodView,
@@ -61,7 +61,7 @@ pub(super) struct Group {
 /// zero, so each pod is removed once it is empty.
 pub(super) fn scaled_to_zero(scaling: &GroupModel) -> GroupModel {
     let options = Options { min: 0, max: 0, ..scaling.options };
-    GroupModel { options, autoscale: false, launch: true, schedule: None, word: None, ..scaling.clone() }
+    GroupModel { options, autoscale: false, launch: true, schedule: None, count_override: None, ..scaling.clone() }
 }
 
 /// A group with the observed state of its pods.
@@ -160,7 +160,7 @@ pub(super) fn plan(observed: &GroupsState, polled: PolledGroup, allowance: Allow
         is_draining: group.kind == GroupKind::Jvb && is_shard_draining,
         exceeds_quota: observed.refusal(group.kind).is_some_and(|text| exceeds_quota(&text)),
     };
-    let Outcome { decision, rules, mut plan } = input.plan(observed.now);
+    let BridgeGroupOutcome { decision, rules, mut plan } = input.plan(observed.now);
     let why = &decision.why;
 
     let new_names = plan.actions.iter_mut().filter_map(|action| match action {
@@ -175,23 +175,25 @@ pub(super) fn plan(observed: &GroupsState, polled: PolledGroup, allowance: Allow
         ready: plan.counts.active,
         starting: plan.counts.starting,
         draining: plan.counts.draining + plan.counts.stopping,
-        stress: stress(&bridges, &plan.stands, observed.now),
+        stress: stress(&bridges, &plan.states, observed.now),
         waiting_for: plan.waiting.first().cloned(),
         why: Some(plan.waiting.first().map_or_else(|| why.clone(), |what| format!("{why}; {what}"))),
         limited: limiting_reason(&rules, &plan, &bridges, decision.options.max),
         ..GroupStatus::default()
     };
-    write_state(&decision.memory, &mut status);
+    write_state(&decision.state, &mut status);
 
-    let is_blocked = plan.lasting.iter().any(|note| note.reason == NODE_DRAIN_BLOCKED) || observed.refusal(group.kind).is_some();
+    let is_blocked = plan.ongoing_notes.iter().any(|note| note.reason == NODE_DRAIN_BLOCKED)
+        || observed.refusal(group.kind).is_some();
     // Without another node, the drain cannot finish, and an eviction would only keep people from meeting.
     let should_wait = !is_blocked || has_no_other_node(&observed.pods);
     let is_replaceable = group.scaling.launch && should_wait && observed.may_read_nodes;
 
     let mut members = Vec::new();
     for (pod, bridge) in observed.pods_of(group.kind).zip(bridges) {
-        let state = plan.stands.get(&bridge.name).copied().unwrap_or(State::Starting);
-        let participants = BridgeStatus { bridge: &bridge, state, fresh: fresh_report(&bridge, observed.now) }.people();
+        let state = plan.states.get(&bridge.name).copied().unwrap_or(State::Starting);
+        let participants =
+            BridgeStatus { bridge: &bridge, state, fresh: fresh_report(&bridge, observed.now) }.participants();
         let protected = pod_state::is_protected(&bridge, state, participants, is_replaceable);
 
         let report = reports.get(&bridge.uid);
@@ -200,12 +202,12 @@ pub(super) fn plan(observed: &GroupsState, polled: PolledGroup, allowance: Allow
     }
 
     let change = decision.change.as_ref();
-    let scaled = change.map(|change| Entry::scaled(change, plan.counts.counted(), &decision.why));
+    let scaled = change.map(|change| Entry::from_count_change(change, plan.counts.counted(), &decision.why));
 
     let mut notes = decision.notes;
-    notes.extend(plan.lasting.iter().filter(|note| !reported.contains(&note.reason)).cloned());
+    notes.extend(plan.ongoing_notes.iter().filter(|note| !reported.contains(&note.reason)).cloned());
 
-    let period_changed = decision.memory.period != scaling_state.period;
+    let period_changed = decision.state.period != scaling_state.period;
     GroupPlan { group, members, plan, notes, status, scaled, period_changed }
 }
 
@@ -217,7 +219,12 @@ fn fresh_report(bridge: &Bridge, now: Timestamp) -> Option<&Report> {
 
 /// Polls every running pod, or reuses its cached response. Returns the reports by pod UID, omitting pods that did not
 /// respond.
-async fn poll_pods(context: &Context, observed: &GroupsState, kind: GroupKind, pods: &[&Pod]) -> BTreeMap<String, Report> {
+async fn poll_pods(
+    context: &Context,
+    observed: &GroupsState,
+    kind: GroupKind,
+    pods: &[&Pod],
+) -> BTreeMap<String, Report> {
     let shard = observed.uid();
     let leader = &context.state;
 
@@ -280,7 +287,7 @@ fn samples(context: &Context, observed: &GroupsState, group: &Group, bridges: &[
 fn is_leaving(bridge: &Bridge) -> bool {
     let reports_shutdown =
         |report: &Report| report.graceful_shutdown == Some(true) || report.shutting_down == Some(true);
-    let BridgeDrainState { drain_since, shutdown_since, .. } = bridge.memory;
+    let BridgeDrainState { drain_since, shutdown_since, .. } = bridge.drain_state;
     drain_since.is_some() || shutdown_since.is_some() || bridge.report.as_ref().is_some_and(reports_shutdown)
 }
 

@@ -13,8 +13,8 @@ use controller_plan::{
 };
 
 use super::{
-    state::GroupsState,
     group::{Group, scaled_to_zero},
+    state::GroupsState,
 };
 
 /// Time allowed for the remaining Jigasi pods to finish their calls after Jigasi is removed from the spec.

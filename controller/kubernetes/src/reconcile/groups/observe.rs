@@ -99,7 +99,7 @@ impl Observation for Observed {
         }
 
         let mut passwords = None;
-        if !model.secret_is_ours {
+        if !model.owns_secret {
             let copy = reader.get(&reader.api::<Secret>(&namespace), &build::passwords::name(&model)).await?;
             passwords = copy.filter(|copy| is_own(&copy.metadata));
         }
@@ -183,7 +183,7 @@ fn apply_initial_sizes(shard: &JitsiShard, pods: &[Pod], model: &mut ShardModel)
         let size = sizes.get(&group.kind).copied().unwrap_or(0).min(group.options.max);
 
         if !has_status && !has_pods && size > group.options.min {
-            group.word.get_or_insert((size, "initial".to_owned()));
+            group.count_override.get_or_insert((size, "initial".to_owned()));
         }
     }
 }
@@ -191,7 +191,7 @@ fn apply_initial_sizes(shard: &JitsiShard, pods: &[Pod], model: &mut ShardModel)
 /// Returns whether the shard's groups are reconciled. A draining shard keeps its groups, because it has participants
 /// until the drain ends. A shard that is paused or in the final stage of deletion is skipped.
 fn should_reconcile(shard: &JitsiShard) -> bool {
-    let paused = shard.spec.conduct.paused || shard.spec.conduct.suspend;
+    let paused = shard.spec.reconcile.paused || shard.spec.reconcile.suspend;
     let finalizers = shard.finalizers();
     let deleting = shard.metadata.deletion_timestamp.is_some();
     let held = finalizers.iter().any(|one| one == DRAIN_FINALIZER) && !ownership::is_collected(&shard.metadata);

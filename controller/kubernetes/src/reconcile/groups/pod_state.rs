@@ -62,7 +62,7 @@ fn obstacle(message: &str) -> Obstacle {
     if has(&["free ports"]) {
         Obstacle::Port
     } else if message.is_empty() || has(&["Insufficient", "Too many pods", "anti-affinity", "topology spread"]) {
-        Obstacle::Room
+        Obstacle::Resources
     } else {
         Obstacle::Nodes
     }
@@ -147,14 +147,14 @@ pub(super) fn bridge(
                 first.is_none() || first == desired.ports.map(|ports| ports.first)
             })
             .map(|number| Port { number, shared: view.annotation(SHARED_PORT) == Some("true") }),
-        memory: BridgeDrainState {
+        drain_state: BridgeDrainState {
             drain_since: view.parsed_annotation(DRAIN_SINCE),
             reason: view.annotation(DRAIN_REASON).map(str::to_owned),
             quiet_since: view.parsed_annotation(QUIET_SINCE),
             shutdown_since: view.parsed_annotation(SHUTDOWN_SINCE),
             protected_until: view.parsed_annotation(PROTECTED_UNTIL),
         },
-        asked: view.annotation(DRAIN_REQUESTED) == Some("true"),
+        drain_requested: view.annotation(DRAIN_REQUESTED) == Some("true"),
         // Use the newer of the polled report and the one in the pod's annotation. The sidecar's reports may reach the
         // controller even if the controller cannot reach the pod.
         report: match (polled_report, written) {
@@ -305,8 +305,10 @@ mod tests {
         .unwrap();
         let current = |last: i32, balancer: &str| {
             let ports = Some(Ports { first: 10_000, last, most: 1 });
-            let balancer =
-                BalancerAddress { said: vec!["lb.example.org".to_owned()], addresses: vec![balancer.to_owned()] };
+            let balancer = BalancerAddress {
+                ingress_hosts: vec!["lb.example.org".to_owned()],
+                addresses: vec![balancer.to_owned()],
+            };
             let desired = Desired {
                 node_drain_deadline: None,
                 revision: "r",

@@ -117,7 +117,7 @@ pub(super) fn plan(observed: &GroupsState, polled: PolledRecorders, allowance: A
             protect_until: observed.protect_until(&recorders.group),
         };
 
-        scaled = decision.change.as_ref().map(|change| Entry::scaled(change, tally.count(), &decision.why));
+        scaled = decision.change.as_ref().map(|change| Entry::from_count_change(change, tally.count(), &decision.why));
         let waiting_for = if tally.count() < rules.desired { allowance.describe().map(str::to_owned) } else { None };
         let uploads = (tally.waiting > 0).then(|| waiting_recordings_message(recorders, kind, tally.waiting));
         status = Some(GroupStatus {
@@ -125,7 +125,8 @@ pub(super) fn plan(observed: &GroupsState, polled: PolledRecorders, allowance: A
             waiting_for,
             ..group_status(kind, tally, &decision)
         });
-        period_changed = decision.memory.period != observed.previous_status(kind).and_then(|before| before.period.clone());
+        period_changed =
+            decision.state.period != observed.previous_status(kind).and_then(|before| before.period.clone());
         notes = decision.notes;
     }
 
@@ -168,7 +169,7 @@ fn marks(observed: &GroupsState, found: &[Recorder], actions: &[Action]) -> Vec<
         let pod = pods.get(&one.uid).copied();
         let old = pod.map(PodView).and_then(PodView::report);
         let changed_report =
-            one.answer.as_ref().filter(|response| old.as_ref().is_none_or(|old| mark::differs(old, response)));
+            one.response.as_ref().filter(|response| old.as_ref().is_none_or(|old| mark::differs(old, response)));
 
         if busy.is_some() || changed_report.is_some() {
             let version = pod.and_then(ResourceExt::resource_version);
@@ -192,10 +193,10 @@ fn group_status(kind: GroupKind, tally: Tally, decision: &scaling::Decision) -> 
         draining: tally.leaving + tally.waiting,
         idle: tally.spare,
         busy: tally.busy,
-        why: Some(if tally.deaf { UNREACHABLE_MESSAGE.to_owned() } else { decision.why.clone() }),
+        why: Some(if tally.all_unresponsive { UNREACHABLE_MESSAGE.to_owned() } else { decision.why.clone() }),
         ..GroupStatus::default()
     };
-    scaling::write_state(&decision.memory, &mut status);
+    scaling::write_state(&decision.state, &mut status);
     status
 }
 
@@ -246,7 +247,7 @@ async fn observe(context: &Context, observed: &GroupsState, kind: GroupKind) -> 
     }
 
     let existing: Vec<_> = found.iter().map(|one| one.uid.clone()).collect();
-    let reports = found.iter().filter_map(|one| Some((one.uid.clone(), now, Some(one.answer.clone()?))));
+    let reports = found.iter().filter_map(|one| Some((one.uid.clone(), now, Some(one.response.clone()?))));
     cache.store_reports(&shard, kind, &existing, now, reports.collect::<Vec<_>>());
     found
 }
@@ -256,23 +257,18 @@ async fn poll_recorder(context: &Context, observed: &GroupsState, pod: &Pod, rev
     if let Some(ip) = PodView(pod).assigned_addresses().first()
         && let Ok(report) = context.pod_client.recorder(&ip.to_string(), PORT).await
     {
-        one.answer = Some(Report { at: Some(observed.now), ..report });
+        one.response = Some(Report { at: Some(observed.now), ..report });
     }
     one
 }
 
 /// Decides the desired number of recorders.
-fn decide(
-    observed: &GroupsState,
-    model: &scaling::GroupModel,
-    samples: &[Sample],
-    tally: Tally,
-) -> scaling::Decision {
+fn decide(observed: &GroupsState, model: &scaling::GroupModel, samples: &[Sample], tally: Tally) -> scaling::Decision {
     let scaling_state = observed.previous_status(model.kind).map(scaling::read_state).unwrap_or_default();
     scaling::decide(&scaling::ScalingInput {
         model,
         step: scaling::Step::Fixed,
-        memory: &scaling_state,
+        state: &scaling_state,
         count: tally.count(),
         busy: tally.taken(),
         samples,
@@ -296,7 +292,7 @@ fn samples(
 
     let value = |state: &RecorderState| match state {
         RecorderState::Spare => Some(1.0),
-        RecorderState::Busy | RecorderState::Unwell => Some(0.0),
+        RecorderState::Busy | RecorderState::Unhealthy => Some(0.0),
         RecorderState::Starting
         | RecorderState::Waiting
         | RecorderState::Crashed
@@ -304,11 +300,10 @@ fn samples(
         | RecorderState::Leaving
         | RecorderState::Over(_) => None,
     };
-    let new = found
-        .iter()
-        .zip(states)
-        .filter(|(one, _)| one.answer.is_some())
-        .filter_map(|(one, state)| Some(Sample { instance: one.uid.clone(), at: observed.now, value: value(state)? }));
+    let new =
+        found.iter().zip(states).filter(|(one, _)| one.response.is_some()).filter_map(|(one, state)| {
+            Some(Sample { instance: one.uid.clone(), at: observed.now, value: value(state)? })
+        });
 
     let shard = observed.shard.uid().unwrap_or_default();
     let existing = by_uid(found);

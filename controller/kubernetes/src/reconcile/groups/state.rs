@@ -9,10 +9,7 @@ use jiff::Timestamp;
 use k8s_openapi::api::core::v1::{Pod, Secret};
 use kube::ResourceExt;
 
-use crate::{
-    observe::PodView,
-    reconcile::nodes::NodeState,
-};
+use crate::{observe::PodView, reconcile::nodes::NodeState};
 
 pub(super) struct GroupsState {
     pub(super) shard: Box<JitsiShard>,

@@ -33,7 +33,8 @@ pub(super) fn update(observed: &GroupsState, mut groups: Vec<GroupStatus>) -> Op
     }
 
     // With the UID, the write fails instead of changing a newer shard that has the same name.
-    let mut write = Write::status(Target::of(&*observed.shard), Some(observed.uid()), &json!({"groups": groups}), MANAGER);
+    let mut write =
+        Write::status(Target::of(&*observed.shard), Some(observed.uid()), &json!({"groups": groups}), MANAGER);
     let is_only_load = without_stress(before) == without_stress(&groups);
     if is_only_load {
         // The other fields may come from the cache, and must not undo a later decision.

@@ -7,7 +7,7 @@ use controller_objects::build::{Component, JitsiObjects};
 use controller_plan::{
     Note, demand,
     scaling::Samples,
-    shards::{Plan, Shard, Wanted},
+    shards::{DesiredShards, Plan, Shard},
 };
 use k8s_openapi::api::core::v1::ObjectReference;
 use kube::{Resource, ResourceExt};
@@ -90,7 +90,7 @@ impl JitsiObservation {
         let spares = scaled.as_ref().map(|scaled| scaled.spares);
         let change = scaled.as_ref().and_then(|scaled| scaled.note.clone());
 
-        let wanted = Wanted { shards: self.model.shards, spares, at_once: !self.model.graceful_upgrade };
+        let wanted = DesiredShards { shards: self.model.shards, spares, at_once: !self.model.graceful_upgrade };
         let mut plan = self.plan(wanted, &shards);
         self.defer_shards_with_turn(&mut plan, &shards);
 
@@ -100,8 +100,10 @@ impl JitsiObservation {
 
         let entrance = self.missing_entrance();
         // Conferences work without these and the shared services, so the Jitsi is ready without them.
-        let servers = if entrance.is_none() { [self.proxy_without_room(), self.missing_turn_server()] } else { [None, None] };
-        let optional: Vec<_> = servers.into_iter().flatten().chain(pads).chain(self.missing_services(&deferred)).collect();
+        let servers =
+            if entrance.is_none() { [self.proxy_without_room(), self.missing_turn_server()] } else { [None, None] };
+        let optional: Vec<_> =
+            servers.into_iter().flatten().chain(pads).chain(self.missing_services(&deferred)).collect();
         let optional = (!optional.is_empty()).then(|| optional.join(", "));
 
         let rollout = self.rollout(&objects, &shards, optional.as_deref());
@@ -117,7 +119,8 @@ impl JitsiObservation {
 
         let before = self.jitsi.status.as_ref();
         let old_conditions = before.map_or(&[][..], |old| &old.conditions);
-        let notes = [change, new_warnings(old_conditions, &status.conditions), new_stall(old_conditions, &status.conditions)];
+        let notes =
+            [change, new_warnings(old_conditions, &status.conditions), new_stall(old_conditions, &status.conditions)];
 
         JitsiUpdate {
             jitsi: self.jitsi.object_ref(&()),
@@ -130,18 +133,22 @@ impl JitsiObservation {
             events: Step::sequence(notes.into_iter().flatten()),
             release_routers: self.release_routers(),
             // No watch reports the new claim.
-            requeue: if creates_claim { Duration::from_secs(1) } else { self.requeue_delay(&shards, &status, waits_for_pods) },
+            requeue: if creates_claim {
+                Duration::from_secs(1)
+            } else {
+                self.requeue_delay(&shards, &status, waits_for_pods)
+            },
         }
     }
 
     /// Returns the autoscaler's decision, or `None` if autoscaling is disabled. A paused Jitsi keeps its previous
     /// decision.
-    fn autoscale(&mut self, view: &[Shard]) -> Option<demand::Outcome> {
+    fn autoscale(&mut self, view: &[Shard]) -> Option<demand::ShardCountDecision> {
         let autoscaling = self.model.autoscaling.as_ref()?;
 
         let before = self.jitsi.status.as_ref().and_then(|old| old.desired_shards.zip(old.autoscaling.as_ref()));
         if let (true, Some((desired, status))) = (self.model.paused, before) {
-            return Some(demand::Outcome { desired, spares: 0, status: status.clone(), note: None });
+            return Some(demand::ShardCountDecision { desired, spares: 0, status: status.clone(), note: None });
         }
         Some(autoscaling.decide(before, view, &mut self.demand, self.now))
     }
@@ -152,7 +159,7 @@ impl JitsiObservation {
         claim: Step,
         objects: &JitsiObjects,
         plan: &Plan,
-        wanted: Option<Wanted>,
+        wanted: Option<DesiredShards>,
         shards: &[Shard],
     ) -> Step {
         let settings = self.propagate_settings(plan);

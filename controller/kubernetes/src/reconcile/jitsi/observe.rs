@@ -66,7 +66,11 @@ impl Observation for Observed {
 
         let InForce { resource: jitsi, model, rejection, revision, state_update } = found;
         let Some(model) = model else {
-            return Ok(rejection.map_or(Self::Gone, |rejection| Self::Invalid { jitsi, rejection, now: context.now() }));
+            return Ok(rejection.map_or(Self::Gone, |rejection| Self::Invalid {
+                jitsi,
+                rejection,
+                now: context.now(),
+            }));
         };
 
         let observation = JitsiObservation::read(context, reader, jitsi, *model, rejection, revision).await?;
@@ -194,7 +198,8 @@ impl JitsiObservation {
         }
 
         if reader.is_fresh() {
-            let existing: Vec<_> = self.own_shards().filter_map(|shard| shard.labels().get(SHARD_LABEL)).cloned().collect();
+            let existing: Vec<_> =
+                self.own_shards().filter_map(|shard| shard.labels().get(SHARD_LABEL)).cloned().collect();
             if !existing.is_empty() {
                 bridges = format!("{bridges},{SHARD_LABEL} notin ({})", existing.join(","));
             }

@@ -4,11 +4,11 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use controller_api::{JitsiShard, JitsiShardSpec, SHARD_LABEL};
 use controller_objects::{build, components::prosody::login, model::Strategy};
-use controller_plan::shards::{self, Plan, Shard, Wanted};
+use controller_plan::shards::{self, DesiredShards, Plan, Shard};
 use kube::ResourceExt;
 use serde_json::json;
 
-use super::{shards::kept_annotations, observe::JitsiObservation};
+use super::{observe::JitsiObservation, shards::kept_annotations};
 use crate::{
     apply::{self, drift},
     observe::PodView,
@@ -23,8 +23,7 @@ impl JitsiObservation {
             let region = self.region(resource);
             let (spec, revision) = by_region.entry(region).or_insert_with(|| self.desired_spec(region)).clone();
 
-            let mut observed =
-                Shard::observe(resource, &revision, self.model.sample.node_drain_deadline, self.now);
+            let mut observed = Shard::observe(resource, &revision, self.model.sample.node_drain_deadline, self.now);
 
             observed.ordinal = self.ordinal(resource);
             observed.region = region.map(str::to_owned);
@@ -74,7 +73,7 @@ impl JitsiObservation {
         observed.has_outdated_login = observed.has_changed_login || may_have_changed_login;
     }
 
-    pub(super) fn plan(&self, wanted: Wanted, shards: &[Shard]) -> Plan {
+    pub(super) fn plan(&self, wanted: DesiredShards, shards: &[Shard]) -> Plan {
         if self.model.paused {
             return Plan::default();
         }

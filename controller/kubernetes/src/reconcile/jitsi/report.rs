@@ -14,7 +14,7 @@ use controller_plan::{
 };
 use kube::ResourceExt;
 
-use super::{observe::JitsiObservation, entrance::MissingEntrance};
+use super::{entrance::MissingEntrance, observe::JitsiObservation};
 use crate::{
     observe::{self, rollout::Rollout},
     reconcile::recordings,
@@ -160,12 +160,7 @@ impl JitsiObservation {
             last_applied_revision: if phase == Phase::Ready { revision.clone() } else { old.last_applied_revision },
             last_attempted_revision: revision,
             rolled_out: readiness.pending.is_none().then(|| self.revision.clone()),
-            conditions: readiness.conditions(
-                &old.conditions,
-                facts,
-                self.jitsi.metadata.generation,
-                self.now,
-            ),
+            conditions: readiness.conditions(&old.conditions, facts, self.jitsi.metadata.generation, self.now),
         }
     }
 

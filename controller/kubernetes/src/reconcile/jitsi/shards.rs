@@ -4,7 +4,7 @@ use controller_api::{
     COPY_OF, INITIAL_SIZES, JITSI_LABEL, JitsiShard, JitsiShardSpec, REGION_LABEL, SHARD_LABEL, SIGNALLING_REVISION,
 };
 use controller_objects::build;
-use controller_plan::shards::{Action, NewShard, Plan, Shard, Wanted};
+use controller_plan::shards::{Action, DesiredShards, NewShard, Plan, Shard};
 use kube::{Resource, ResourceExt, api::ApiResource};
 use serde_json::{Value, json};
 
@@ -59,7 +59,7 @@ impl JitsiObservation {
     }
 
     /// Returns the plan's writes. Each is followed by its events, because a successful action is not planned again.
-    pub(super) fn shard_writes(&self, plan: &Plan, wanted: Wanted, shards: &[Shard]) -> Step {
+    pub(super) fn shard_writes(&self, plan: &Plan, wanted: DesiredShards, shards: &[Shard]) -> Step {
         let staying = shards.iter().filter(|one| !one.drains() && !one.standby && !one.needs_replacement(wanted));
         let mut regions = staying.map(|shard| shard.region.clone()).collect();
 
@@ -83,7 +83,8 @@ impl JitsiObservation {
                 // Patch only `drain` and `standby` instead of applying the desired spec, because an outdated shard must
                 // keep its old template.
                 let drain = matches!(action, Action::Drain(_));
-                let patch = json!({"spec": {"drain": drain, "standby": matches!(action, Action::StandBy(_)).then_some(true)}});
+                let patch =
+                    json!({"spec": {"drain": drain, "standby": matches!(action, Action::StandBy(_)).then_some(true)}});
 
                 let verb = format!("set spec.drain to {drain} in");
                 Write::merge(&verb, Target::of(shard), patch).unless_changed(&shard.metadata)

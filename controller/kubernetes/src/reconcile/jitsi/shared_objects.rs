@@ -11,17 +11,14 @@ use crate::{
     apply::{self, ownership},
     kube_client::cache::matches,
     observe::PodView,
-    reconcile::{
-        disruption,
-        groups::balancer::delete_if_unused,
-        step::Step,
-    },
+    reconcile::{disruption, groups::balancer::delete_if_unused, step::Step},
 };
 
 impl JitsiObservation {
     pub(super) fn shared_objects(&self) -> JitsiObjects {
         // A proxy with another room key than its peers never becomes ready, so a ready one shows the site's key.
-        let serving = self.pods_of(Component::Proxy).into_iter().find(|pod| PodView(pod).is_ready()).map(|pod| pod.metadata);
+        let serving =
+            self.pods_of(Component::Proxy).into_iter().find(|pod| PodView(pod).is_ready()).map(|pod| pod.metadata);
         let set = self.live.typed::<StatefulSet>("StatefulSet", &build::name(&self.model.name, Component::Proxy));
         let proxy = serving.or_else(|| set?.spec?.template.metadata);
 

@@ -67,4 +67,3 @@ impl JitsiObservation {
         self.model.region(self.model.shards).map(str::to_owned)
     }
 }
-

@@ -101,7 +101,7 @@ pub(super) async fn read(
 
     let logging_in = known.outdated || !shard_pods.has_lost_bridges(known.degraded_since);
     let bridges_run = bridges.ready > 0 || (bridges.wanted == Some(0) && logging_in);
-    let health = observe::component_health(live, &name).heard(jicofo.is_ok(), known.has_responded, &bridges);
+    let health = observe::component_health(live, &name).with_jicofo_poll(jicofo.is_ok(), known.has_responded, &bridges);
     let silent_since = since(if health.signalling() { kinds::BRIDGES } else { kinds::SIGNALLING });
 
     let (proxies, proxies_expected) = match (owner, published_state) {

@@ -60,7 +60,14 @@ pub(super) struct ShardWrites {
 
 impl ShardWrites {
     fn only(step: Step, requeue: Action) -> Self {
-        Self { before_status: step, status: None, ends_drain: false, after_status: Step::default(), objects: None, requeue }
+        Self {
+            before_status: step,
+            status: None,
+            ends_drain: false,
+            after_status: Step::default(),
+            objects: None,
+            requeue,
+        }
     }
 }
 
@@ -166,7 +173,7 @@ fn requeue_delay(plan: &ShardPlan, phase: Option<Phase>, rollout: &Rollout) -> D
         return drain::POLL_INTERVAL;
     }
     if phase == Some(Phase::Degraded) {
-        return plan.view.look_again().clamp(Duration::from_secs(1), NOT_READY_INTERVAL);
+        return plan.view.requeue_delay().clamp(Duration::from_secs(1), NOT_READY_INTERVAL);
     }
 
     let is_rolling_out = rollout.pending().is_some() && !plan.view.paused;

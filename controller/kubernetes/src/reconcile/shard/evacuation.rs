@@ -31,7 +31,7 @@ impl ShardObservation {
     /// records when the move was first requested, and the rate to request now.
     pub(super) fn plan_evacuation(
         &self,
-        drain: &mut drain::Outcome,
+        drain: &mut drain::DrainDecision,
         input: &DrainInput<'_>,
         can_evacuate: bool,
     ) -> (Option<Fact>, Option<u64>) {
@@ -62,7 +62,8 @@ impl Evacuation {
 
         for ip in &self.proxies {
             let request = context.pod_client.evacuate(ip, &self.token, &name, self.rate);
-            let (why, is_refused) = match command_pod(&context.leadership, &format!("evacuate {name}"), request).await? {
+            let (why, is_refused) = match command_pod(&context.leadership, &format!("evacuate {name}"), request).await?
+            {
                 Ok(true) => return Ok(true),
                 Ok(false) => ("the proxy refused the request".to_owned(), true),
                 Err(error) => (format!("the proxy at {ip} failed: {error}"), false),

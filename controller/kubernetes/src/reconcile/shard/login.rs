@@ -14,11 +14,7 @@ use k8s_openapi::api::core::v1::{PodSpec, Secret};
 use kube::ResourceExt;
 
 use super::observe::ShardObservation;
-use crate::{
-    apply::Error,
-    kube_client::reader::Reader,
-    observe,
-};
+use crate::{apply::Error, kube_client::reader::Reader, observe};
 
 /// Spec paths of the login settings. A validation problem at one of them means that the login could admit users who
 /// should be refused.
@@ -35,7 +31,11 @@ enum Origin {
 
 impl ShardObservation {
     /// Returns the login values with which the shard runs, or `None` if no valid ones are available.
-    pub(super) async fn read_login_values(&self, reader: &Reader, defaults: &Defaults) -> Result<Option<LoginValues>, Error> {
+    pub(super) async fn read_login_values(
+        &self,
+        reader: &Reader,
+        defaults: &Defaults,
+    ) -> Result<Option<LoginValues>, Error> {
         let Some(model) = &self.model else { return Ok(None) };
 
         // A shard that copies an outdated one needs the values that the source had at that time.
@@ -66,7 +66,13 @@ impl ShardObservation {
     }
 
     /// Validates the spec with exactly these values, because the sources may have changed since it was last validated.
-    async fn is_valid(&self, reader: &Reader, defaults: &Defaults, model: &ShardModel, values: &LoginValues) -> Result<bool, Error> {
+    async fn is_valid(
+        &self,
+        reader: &Reader,
+        defaults: &Defaults,
+        model: &ShardModel,
+        values: &LoginValues,
+    ) -> Result<bool, Error> {
         let dependencies = validate::dependencies(&self.shard.spec.template);
         let mut existing = observe::existing(reader, &model.namespace, &dependencies).await?;
         for (source, data) in &values.0 {

@@ -32,7 +32,7 @@ impl ShardObservation {
         if let Some(values) = &self.login_values {
             self.read_login_from_copies(&mut objects, model, values);
         }
-        if !model.secret_is_ours {
+        if !model.owns_secret {
             objects.secret = build::passwords::copy(model, copy.as_ref(), self.passwords.as_ref());
             self.read_passwords_from_copy(&mut objects, model);
         }
@@ -82,7 +82,7 @@ impl ShardObservation {
 
         let is_held = matches!(signalling, Signalling::Hold(_));
         let mut together = objects.held_together();
-        if !model.secret_is_ours {
+        if !model.owns_secret {
             together.extend(&objects.secret);
         }
         together.extend(objects.modules.iter().filter(|object| login::is_copy(object)));
@@ -92,7 +92,7 @@ impl ShardObservation {
         };
 
         let backup = match &objects.secret {
-            Some(build::Object::Secret(secret)) if model.secret_is_ours => {
+            Some(build::Object::Secret(secret)) if model.owns_secret => {
                 build::passwords::copy(model, None, Some(secret))
             }
             _ => None,

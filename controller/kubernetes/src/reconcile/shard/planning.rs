@@ -25,7 +25,7 @@ const FALLBACK_DRAIN_DEADLINE: Duration = Duration::from_secs(4 * 3600);
 /// The decisions of one reconcile of a shard.
 pub(super) struct ShardPlan {
     pub(super) view: View,
-    pub(super) drain: drain::Outcome,
+    pub(super) drain: drain::DrainDecision,
     /// The condition that reports an evacuation, if one has been requested.
     pub(super) evacuation: Option<Fact>,
     /// The rate at which the proxies are asked to move the rooms now.
@@ -79,7 +79,7 @@ impl ShardObservation {
     }
 
     fn is_paused(&self) -> bool {
-        self.shard.spec.conduct.paused || self.shard.spec.conduct.suspend
+        self.shard.spec.reconcile.paused || self.shard.spec.reconcile.suspend
     }
 
     fn drain_state(&self) -> DrainState {
@@ -95,7 +95,7 @@ impl ShardObservation {
 
         DrainInput {
             wanted: !self.is_paused() && (self.shard.spec.drain || self.is_deleting()),
-            told: self.published_state,
+            published_state: self.published_state,
             announced: !self.is_dismantled() && (self.published_state.is_some() || self.status.state.is_some()),
             deadline: self.drain_deadline(now),
             reports: self.activity.reports.as_ref(),
@@ -105,8 +105,8 @@ impl ShardObservation {
 
     fn view(&self, drain: &DrainInput<'_>, visitor_nodes: Option<&VisitorNodes>) -> View {
         let mut view = View {
-            answers: self.activity.health,
-            told: self.published_state,
+            health: self.activity.health,
+            published_state: self.published_state,
             silent_since: self.activity.silent_since,
             occupied: self.activity.occupied,
             bridges_run: self.activity.bridges_run,

@@ -19,7 +19,7 @@ use controller_plan::{
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use kube::ResourceExt;
 
-use super::{activity, cordon, planning::ShardPlan, observe::ShardObservation};
+use super::{activity, cordon, observe::ShardObservation, planning::ShardPlan};
 use crate::{
     apply::drift,
     observe::{self, OwnerState, PodView, rollout::Rollout},
@@ -88,7 +88,7 @@ impl ShardObservation {
         let max_of_proxies = |count: fn(&drain::ProxyShard) -> u64| {
             let reports = reports.filter(|reports| reports.proxies.iter().any(|proxy| proxy.ready))?;
             let responses: Option<Vec<_>> =
-                reports.proxies.iter().filter(|proxy| proxy.ready).map(|proxy| proxy.answer.clone().ok()).collect();
+                reports.proxies.iter().filter(|proxy| proxy.ready).map(|proxy| proxy.response.clone().ok()).collect();
             let max = responses?.iter().flatten().map(count).max().unwrap_or_default();
             i64::try_from(max).ok()
         };
@@ -122,9 +122,9 @@ impl ShardObservation {
             // The group reconciler owns `groups`.
             groups: Vec::new(),
             state: state.or(self.status.state),
-            drain_started_at: drain.memory.started.map(Time),
+            drain_started_at: drain.drain_state.started.map(Time),
             drain_deadline_at: drain.deadline_at.map(Time),
-            empty_since: drain.memory.quiet_since.map(Time),
+            empty_since: drain.drain_state.quiet_since.map(Time),
             signalling_revision: applied,
             rolled_out: (self.model.is_some() && rollout.pending().is_none()).then(|| self.revision.clone()),
             conditions,
@@ -146,7 +146,7 @@ impl ShardObservation {
     fn facts(
         &self,
         view: &View,
-        drain: &drain::Outcome,
+        drain: &drain::DrainDecision,
         held: &Signalling,
         pending: Option<&str>,
         bridges: Option<&Counts>,
@@ -155,7 +155,7 @@ impl ShardObservation {
         let waiting_message = || format!("Waiting for {}.", self.missing());
 
         let available = match &drain.progress {
-            Progress::Idle if view.paused && view.told == Some(ShardState::Draining) => {
+            Progress::Idle if view.paused && view.published_state == Some(ShardState::Draining) => {
                 Fact::new(kinds::AVAILABLE, false, "Draining", "Not accepting conferences; the drain is paused.")
             }
             Progress::Idle if up && view.standby => {
@@ -175,7 +175,7 @@ impl ShardObservation {
             ),
         };
 
-        let signalling = if view.answers.signalling() {
+        let signalling = if view.health.signalling() {
             Fact::new(kinds::SIGNALLING, true, "Answers", "Web, Prosody and Jicofo have ready pods.")
         } else if self.activity.unreachable_node.is_some() {
             Fact::new(kinds::SIGNALLING, false, NODE_UNREACHABLE, waiting_message())
@@ -188,7 +188,9 @@ impl ShardObservation {
                 Fact::new(kinds::PROGRESSING, true, "HeldBack", format!("A change is waiting for {why}."))
             }
             (_, Progress::Waiting(_)) => Fact::new(kinds::PROGRESSING, true, "Draining", "Draining."),
-            _ if !up && view.told.is_none() => Fact::new(kinds::PROGRESSING, true, "Starting", waiting_message()),
+            _ if !up && view.published_state.is_none() => {
+                Fact::new(kinds::PROGRESSING, true, "Starting", waiting_message())
+            }
             _ => match pending {
                 Some(what) => Fact::new(kinds::PROGRESSING, true, "Changing", format!("Waiting for {what}.")),
                 None => Fact::new(kinds::PROGRESSING, false, "Settled", "No change is in progress."),

@@ -55,7 +55,13 @@ impl ShardObservation {
             // A schedule can lower the desired count below the group's minimum. Wait only for the lower number then.
             let scheduled = self.status_groups().find(|status| status.kind == group.kind && group.schedule.is_some());
             let minimum = group.options.min.min(scheduled.map_or(i32::MAX, |status| status.desired));
-            rollout.add_group(group.kind, (&revision, minimum), pods, self.refused_groups.get(&group.kind).cloned(), self.now);
+            rollout.add_group(
+                group.kind,
+                (&revision, minimum),
+                pods,
+                self.refused_groups.get(&group.kind).cloned(),
+                self.now,
+            );
         }
         rollout
     }

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use axum::body::{Body, to_bytes};
-use controller_plan::{recorders::outcome::Outcome, report::Report};
+use controller_plan::{recorders::outcome::SessionOutcome, report::Report};
 use serde::Deserialize;
 
 use super::Refusal;
@@ -23,7 +23,7 @@ struct RawPayload {
     health: Health,
     #[serde(default)]
     recording_waits: Option<WaitReason>,
-    outcome: Option<Outcome>,
+    outcome: Option<SessionOutcome>,
     site_error: Option<u8>,
     bucket_error: Option<u16>,
 }
@@ -46,7 +46,7 @@ pub(super) struct Payload {
     pub(super) report: Report,
     pub(super) waits: Option<WaitReason>,
     /// Outcome of the session, from the pod's supervisor script.
-    pub(super) outcome: Option<Outcome>,
+    pub(super) outcome: Option<SessionOutcome>,
     /// Exit code of curl when the pod's supervisor script checked that Jitsi's public URL is reachable. Zero means that
     /// it is reachable again.
     pub(super) site_error: Option<u8>,

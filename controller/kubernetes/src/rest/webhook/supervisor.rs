@@ -2,7 +2,7 @@
 //! controller replica reads them.
 
 use controller_api::{BUCKET_ERROR, MANAGER, RECORDING_OUTCOME, SITE_ERROR};
-use controller_plan::recorders::outcome::{Outcome, SessionResult};
+use controller_plan::recorders::outcome::{SessionOutcome, SessionResult};
 use k8s_openapi::api::core::v1::Pod;
 use kube::{Api, ResourceExt, api::Patch};
 use serde_json::json;
@@ -16,12 +16,16 @@ use crate::{
 /// Maximum length of the cause that a recorder reports with the outcome of a recording. Longer text is truncated.
 const MAX_CAUSE_CHARS: usize = 200;
 
-pub(super) async fn store_outcome(hooks: &WebhookState, pod: &Pod, outcome: Outcome) -> Result<&'static str, Refusal> {
+pub(super) async fn store_outcome(
+    hooks: &WebhookState,
+    pod: &Pod,
+    outcome: SessionOutcome,
+) -> Result<&'static str, Refusal> {
     let reported: String = outcome.cause.chars().filter(|c| !c.is_control()).take(MAX_CAUSE_CHARS).collect();
     let advice = if outcome.result == SessionResult::Failed { site_advice(pod) } else { None };
     let causes: Vec<_> = [reported].into_iter().chain(advice).filter(|text| !text.is_empty()).collect();
 
-    let outcome = json!(Outcome { cause: causes.join("; "), ..outcome });
+    let outcome = json!(SessionOutcome { cause: causes.join("; "), ..outcome });
     annotate(hooks, pod, RECORDING_OUTCOME, Some(outcome.to_string()), "outcome").await
 }
 

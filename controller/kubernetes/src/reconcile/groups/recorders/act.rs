@@ -23,7 +23,7 @@ use crate::{
     observe::{PodView, recorder::label},
     reconcile::{
         Context, Error,
-        groups::{state::GroupsState, create::create, status::MANAGER},
+        groups::{create::create, state::GroupsState, status::MANAGER},
     },
 };
 
@@ -71,7 +71,7 @@ pub(in crate::reconcile::groups) async fn execute(
                 let outcome = if recorder.deleting { None } else { recorder.outcome.as_ref() };
                 notes.extend(outcome.and_then(|outcome| outcome.event(&name)));
                 tracing::info!(recorder = name, why = why.label(), "deleted recorder");
-                if why.careful() {
+                if why.needs_idle_check() {
                     retired.push(name.clone());
                 }
                 ended.push(name);
@@ -186,7 +186,7 @@ async fn delete(context: &Context, api: &Api<Pod>, recorder: &Recorder, why: Del
     let uid = recorder.uid.as_str();
 
     let mut version = None;
-    if why.careful() {
+    if why.needs_idle_check() {
         let Some(pod) = read("get a recorder", api.get_opt(name)).await? else { return Ok(false) };
         let same = pod.uid().as_deref() == Some(uid) && !PodView(&pod).is_deleting();
         if !same || !is_free(context, &pod).await {

@@ -146,7 +146,7 @@ async fn store_report(
     }
 
     let before = instance.said();
-    let after = stats_report.said(&before);
+    let after = stats_report.sidecar_state(&before);
     if after != before {
         changes.insert(SIDECAR.to_owned(), to_json_string(&after));
     }

@@ -41,7 +41,7 @@ fn changed_bounds_clamp_the_desired_count() {
     assert_eq!(reasons(&group.run_script("0:3Bounds")), ["BoundsMoved"]);
     // The minimum takes precedence over a lower maximum. A change of bounds starts no grace period.
     group.model.options.min = 9;
-    assert_eq!(group.run_script("1:9Bounds").memory.grace_until, None);
+    assert_eq!(group.run_script("1:9Bounds").state.grace_until, None);
 }
 
 #[test]
@@ -49,14 +49,14 @@ fn disabled_autoscaling_ignores_load_but_applies_overrides() {
     let mut group = Group::new(bridges(), 3);
     group.model.autoscale = false;
     assert_eq!(group.run_script("load=0.9 0:3").why, "autoscaling is off");
-    group.run_script("says=5 1:5Word");
+    group.run_script("says=5 1:5Override");
 }
 
 #[test]
 fn group_without_state_keeps_its_current_count() {
     for (count, wanted) in [(0, 2), (4, 4), (9, 6)] {
         let mut group = Group::new(bridges(), 0);
-        group.memory = ScalingState::default();
+        group.state = ScalingState::default();
         let decision = group.run_script(&format!("count={count} load= 0:{wanted}"));
         assert!(decision.notes.is_empty(), "the initial count is not a change");
     }
@@ -83,7 +83,7 @@ fn desired_count_is_busy_recorders_plus_spares() {
     Group::new(recorders(0), 0).run_script("0:0 busy=1 1:1Up");
     // Spares are added even during the grace period, so that the next recording need not wait. They are removed only
     // after the grace period.
-    Group::new(recorders(1), 1).run_script("says=4 0:4Word 7:4 busy=4 7:5Up busy=0 7:5 8:1Down");
+    Group::new(recorders(1), 1).run_script("says=4 0:4Override 7:4 busy=4 7:5Up busy=0 7:5 8:1Down");
 }
 
 #[test]
@@ -110,19 +110,19 @@ fn scheduled_period_keeps_more_spares_ready() {
 #[test]
 fn grace_period_ends_on_a_whole_second() {
     let mut model = bridges();
-    model.word = Some((4, "one".to_owned()));
-    let memory = ScalingState { desired: Some(3), ..ScalingState::default() };
+    model.count_override = Some((4, "one".to_owned()));
+    let state = ScalingState { desired: Some(3), ..ScalingState::default() };
     let now = at(0) + SignedDuration::from_millis(250);
     let decision = decide_unguarded(&ScalingInput {
         model: &model,
         step: Step::Fixed,
-        memory: &memory,
+        state: &state,
         count: 3,
         busy: 0,
         samples: &[],
         now,
     });
-    assert_eq!(decision.memory.grace_until, Some("2026-11-23T08:08:01Z".parse().unwrap()));
+    assert_eq!(decision.state.grace_until, Some("2026-11-23T08:08:01Z".parse().unwrap()));
 }
 
 #[test]
