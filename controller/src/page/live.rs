@@ -73,7 +73,7 @@ impl Live {
 
             let mut latest = self.latest();
             let message = latest.update(view, now.as_millisecond());
-            self.viewers.tell(message);
+            self.viewers.broadcast(message);
         }
     }
 
