@@ -3,7 +3,12 @@
 //! Objects are stored as JSON text, which takes a fraction of the memory of parsed objects. For kinds whose watch
 //! carries only metadata, the content of an object is stored when it is read, and dropped when the object changes.
 
-use std::{collections::BTreeMap, fmt::Debug, pin::pin, sync::Arc};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    fmt::Debug,
+    pin::pin,
+    sync::Arc,
+};
 
 use futures_util::TryStreamExt;
 use kube::{
@@ -64,24 +69,30 @@ impl WatchCache {
     /// Returns the objects that match a label selector. Returns `None` if the caller must query the API server: the
     /// selector is unsupported, the watch is not running, or only the metadata of a matching object is cached.
     pub(super) fn list<K: Resource + DeserializeOwned>(&self, api: &Api<K>, selector: &str) -> Option<Vec<K>> {
+        let contents = self.select(api, selector, |entry| entry.content.clone())?;
+        contents.into_iter().map(|content| serde_json::from_str(&content?).ok()).collect()
+    }
+
+    /// Returns whether the cache would answer this list with other versions of the objects than `fresh`.
+    pub(super) fn differs<K: Resource>(&self, api: &Api<K>, selector: &str, fresh: &[K]) -> bool {
+        let fresh: BTreeSet<_> = fresh.iter().map(ResourceExt::resource_version).collect();
+        let cached = self.select(api, selector, |entry| entry.meta.resource_version.clone());
+        cached.is_some_and(|cached| BTreeSet::from_iter(cached) != fresh)
+    }
+
+    fn select<K: Resource, T>(&self, api: &Api<K>, selector: &str, pick: impl Fn(&Entry) -> T) -> Option<Vec<T>> {
         let is_unsupported = selector.contains(['(', ' ']) || selector.contains("==");
         if is_unsupported {
             return None;
         }
 
-        let contents: Vec<_> = {
-            let kinds = self.0.lock();
-            let namespace = api.namespace()?;
-            let objects = kinds
-                .get(plural(api))
-                .filter(|kind| kind.is_current)?
-                .objects
-                .range((namespace.to_owned(), String::new())..);
-            let entries = objects.take_while(|(key, _)| key.0 == namespace).map(|(_, entry)| entry);
-            entries.filter(|entry| matches(&entry.meta, selector)).map(|entry| entry.content.clone()).collect()
-        };
+        let kinds = self.0.lock();
+        let namespace = api.namespace()?;
+        let kind = kinds.get(plural(api)).filter(|kind| kind.is_current)?;
 
-        contents.into_iter().map(|content| serde_json::from_str(&content?).ok()).collect()
+        let objects = kind.objects.range((namespace.to_owned(), String::new())..);
+        let entries = objects.take_while(|(key, _)| key.0 == namespace).map(|(_, entry)| entry);
+        Some(entries.filter(|entry| matches(&entry.meta, selector)).map(pick).collect())
     }
 
     /// Returns an object if it is cached. `None` does not mean that the object is missing from the cluster, because the
@@ -92,10 +103,13 @@ impl WatchCache {
         serde_json::from_str(&content?).ok()
     }
 
-    /// Returns whether the watch is running and has not reported such an object.
-    pub(super) fn lacks<K: Resource>(&self, api: &Api<K>, name: &str) -> bool {
+    /// Returns the resource version of an object, or `Some(None)` if the watch is running and has reported no such
+    /// object.
+    pub(super) fn version<K: Resource>(&self, api: &Api<K>, name: &str) -> Option<Option<String>> {
         let key = (api.namespace().unwrap_or_default().to_owned(), name.to_owned());
-        self.0.lock().get(plural(api)).is_some_and(|kind| kind.is_current && !kind.objects.contains_key(&key))
+        let kinds = self.0.lock();
+        let kind = kinds.get(plural(api)).filter(|kind| kind.is_current)?;
+        Some(kind.objects.get(&key).and_then(|entry| entry.meta.resource_version.clone()))
     }
 
     /// Adds the content of an object that was read from the API server to its cache entry. Does nothing unless the

@@ -1,8 +1,14 @@
 //! Reads objects for a reconcile, from the [`WatchCache`] or from the API server.
 
-use std::{fmt::Debug, sync::Arc};
+use std::{
+    fmt::Debug,
+    sync::{
+        Arc,
+        atomic::{AtomicBool, Ordering},
+    },
+};
 
-use kube::{Api, Client, Resource, api::ListParams, core::NamespaceResourceScope};
+use kube::{Api, Client, Resource, ResourceExt, api::ListParams, core::NamespaceResourceScope};
 use serde::{Serialize, de::DeserializeOwned};
 
 use super::cache::{WatchCache, plural};
@@ -17,7 +23,7 @@ const AUXILIARY_KINDS: [&str; 7] =
 pub enum Freshness {
     /// From the cache, which may be older than what this controller has already read or written.
     Cached,
-    /// From a cache that has agreed with the resource's status since the controller last read from the API server.
+    /// From a cache that agreed with the API server in the resource's latest fresh observation.
     CaughtUp,
     /// From the API server, except for auxiliary kinds such as NetworkPolicies.
     Fresh,
@@ -33,21 +39,26 @@ impl Freshness {
 }
 
 /// The source of one observation.
-#[derive(Clone)]
 pub struct Reader {
     pub(crate) client: Client,
     cache: Arc<WatchCache>,
     pub(crate) freshness: Freshness,
+    is_cache_stale: AtomicBool,
 }
 
 impl Reader {
     #[must_use]
     pub fn new(client: Client, cache: Arc<WatchCache>, freshness: Freshness) -> Self {
-        Self { client, cache, freshness }
+        Self { client, cache, freshness, is_cache_stale: AtomicBool::new(false) }
     }
 
     pub(crate) fn is_fresh(&self) -> bool {
         self.freshness >= Freshness::Fresh
+    }
+
+    /// Returns whether a response of the API server has differed from the cache.
+    pub(crate) fn has_found_stale_cache(&self) -> bool {
+        self.is_cache_stale.load(Ordering::Relaxed)
     }
 
     pub(crate) fn api<K>(&self, namespace: &str) -> Api<K>
@@ -71,7 +82,10 @@ impl Reader {
         }
 
         let params = ListParams::default().labels(selector);
-        Ok(read(&format!("list {}", plural(api)), api.list(&params)).await?.items)
+        let found = read(&format!("list {}", plural(api)), api.list(&params)).await?.items;
+
+        self.is_cache_stale.fetch_or(self.cache.differs(api, selector, &found), Ordering::Relaxed);
+        Ok(found)
     }
 
     /// Gets an object, or returns `None` if it does not exist. The API server confirms every absence.
@@ -84,12 +98,16 @@ impl Reader {
         }
 
         let found = read(&format!("get {} {name}", plural(api)), api.get_opt(name)).await?;
+
+        let version = found.as_ref().and_then(ResourceExt::resource_version);
+        let differs = self.cache.version(api, name).is_some_and(|cached| cached != version);
+        self.is_cache_stale.fetch_or(differs, Ordering::Relaxed);
         Ok(found.inspect(|object| self.remember(api, object)))
     }
 
     /// Returns whether this kind is read from the cache, and the cache has no such object.
     pub(crate) fn is_absent_from_cache<K: Resource>(&self, api: &Api<K>, name: &str) -> bool {
-        self.cache_for(api).is_some_and(|cache| cache.lacks(api, name))
+        self.cache_for(api).is_some_and(|cache| cache.version(api, name) == Some(None))
     }
 
     /// Stores an object's content in the cache, if the cache has only its metadata.

@@ -63,9 +63,9 @@ impl Runner {
 
     pub(super) async fn run<O: Observation>(&self, resource: &ObjectMeta) -> Result<Action, Error> {
         let context = &*self.context;
-        let uid = resource.uid.clone().unwrap_or_default();
+        let uid = resource.uid.as_deref().unwrap_or_default();
 
-        let mut freshness = if self.caught_up.lock().remove(&uid) { Freshness::CaughtUp } else { Freshness::Cached };
+        let mut freshness = if self.caught_up.lock().contains(uid) { Freshness::CaughtUp } else { Freshness::Cached };
         if O::is_urgent(context, resource) {
             freshness = Freshness::Fresh;
         }
@@ -78,32 +78,34 @@ impl Runner {
             }
 
             let decision = O::read(context, &reader, resource).await?.decide();
+            if reader.is_fresh() {
+                self.record_caught_up(uid, !reader.has_found_stale_cache());
+            }
+
             let required = decision.required_freshness();
             if required > freshness {
                 freshness = required.max(Freshness::Fresh);
                 continue;
             }
 
-            let result = decision.apply(context).await;
-            if reader.is_fresh() {
-                return result;
+            match decision.apply(context).await {
+                // A precondition has shown that the cache is stale.
+                Err(Error::Apply(error)) if error.is_gone() && !reader.is_fresh() => freshness = Freshness::Fresh,
+                result => return result,
             }
-            // A precondition has shown that the cache is stale.
-            if matches!(&result, Err(Error::Apply(error)) if error.is_gone()) {
-                freshness = Freshness::Fresh;
-                continue;
-            }
-
-            self.record_caught_up(uid);
-            return result;
         }
     }
 
-    fn record_caught_up(&self, uid: String) {
+    fn record_caught_up(&self, uid: &str, is_caught_up: bool) {
         let mut all = self.caught_up.lock();
         if all.len() >= MAX_TRACKED_RESOURCES {
             all.clear();
         }
-        all.insert(uid);
+
+        if is_caught_up {
+            all.insert(uid.to_owned());
+        } else {
+            all.remove(uid);
+        }
     }
 }
