@@ -242,7 +242,7 @@ pub enum ClaimOutcome {
     Owner,
     /// A lower-ranked replica responded because the owner did not.
     Successor,
-    /// No replica responded in time, so this replica placed the room.
+    /// The owner did not respond in time, so this replica placed the room.
     Fallback,
     /// The room cannot be placed now.
     Refused,

@@ -323,7 +323,7 @@ impl Routing {
         preference: impl Fn() -> Option<Preference>,
     ) -> Result<(ShardId, PinOutcome), Refusal> {
         if self.decider.is_local()
-            && let Some(answer) = self.pin_locally(key, &preference).await
+            && let Some(answer) = self.pin_without_successor(key, &preference).await
         {
             return answer;
         }
@@ -340,7 +340,7 @@ impl Routing {
 
         match Box::pin(self.decider.query(Query::Pin(key), preference())).await {
             Reply::QueryResult(answer) => Ok((self.shard_id(&answer?)?, PinOutcome::Found)),
-            Reply::Local => match self.pin_locally(key, &preference).await {
+            Reply::Local => match self.pin_without_successor(key, &preference).await {
                 Some(answer) => answer,
                 None => self.place_standalone(key, preference().as_ref(), self.clock.now()),
             },
@@ -387,9 +387,9 @@ impl Routing {
         self.router.shards().by_name(shard.as_str()).map(|shard| shard.id).ok_or(Refusal::NoShard)
     }
 
-    /// Like [`Self::resolve_and_pin`], but only in this process. Returns `None` if another process has taken over
-    /// placement.
-    async fn pin_locally(
+    /// Like [`Self::resolve_and_pin`], alone or with the other replicas. Returns `None` if the successor of an in-place
+    /// upgrade has taken over placement.
+    async fn pin_without_successor(
         &self,
         key: RoomKey,
         preference: impl Fn() -> Option<Preference>,

@@ -94,16 +94,15 @@ pub(super) fn request_body(live: &Value, desired: &Value) -> Value {
 pub(super) async fn accept(
     api: &Api<DynamicObject>,
     leadership: &Leadership,
-    response: &DynamicObject,
+    live: &Value,
     desired: &Value,
 ) -> Result<(), Error> {
-    let live = json!(response);
-    if is_in_effect(&live, desired) {
+    if is_in_effect(live, desired) {
         return Ok(());
     }
 
-    let name = response.metadata.name.as_deref().unwrap_or_default();
-    let fingerprints: Vec<_> = changed_parts(&live, desired).into_iter().flatten().collect();
+    let name = live["metadata"]["name"].as_str().unwrap_or_default();
+    let fingerprints: Vec<_> = changed_parts(live, desired).into_iter().flatten().collect();
     let patch = Patch::Merge(json!({"metadata": {"annotations": {ADMITTED: fingerprints.join(" ")}}}));
 
     tracing::info!(kind = desired["kind"].as_str(), name, "accepting the changes that admission has made to an object");

@@ -83,7 +83,7 @@ impl Change {
             response => {
                 let response = response?;
                 tracing::info!(kind, name, "applied an object");
-                drift::accept(&api, leadership, &response, &self.desired).await
+                drift::accept(&api, leadership, &json!(response), &self.desired).await
             }
         }
     }

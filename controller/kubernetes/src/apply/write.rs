@@ -1,6 +1,6 @@
 //! One write to the API server, as a value.
 
-use controller_api::MANAGER;
+use controller_api::{JitsiShard, MANAGER};
 use kube::{
     Api, Client, Resource, ResourceExt,
     api::{ApiResource, DeleteParams, DynamicObject, ObjectMeta, Patch, PatchParams, Preconditions},
@@ -38,8 +38,8 @@ impl Target {
 enum Request {
     Create(Value),
     Merge(Value),
-    /// A server-side apply as the controller, which accepts the changes that admission makes.
-    Apply(Value),
+    /// A server-side apply of a shard as the controller, which accepts the changes that admission makes.
+    ApplyShard(Value),
     /// A server-side apply as another field manager, which conflicts if a field has changed.
     Share(Value, &'static str),
     /// A server-side apply of the status, as the given field manager.
@@ -74,8 +74,8 @@ impl Write {
         Self::new(verb, target, Request::Merge(patch))
     }
 
-    pub(crate) fn apply(target: Target, document: Value) -> Self {
-        Self::new("apply", target, Request::Apply(document))
+    pub(crate) fn apply_shard(target: Target, document: Value) -> Self {
+        Self::new("apply", target, Request::ApplyShard(document))
     }
 
     /// Makes `manager` a further owner of the document's fields.
@@ -134,10 +134,13 @@ impl Write {
                 let patch = Patch::Merge(self.with_version(patch));
                 write(leadership, what, api.patch(name, &patching(MANAGER), &patch)).await?
             }
-            Request::Apply(document) => {
+            Request::ApplyShard(document) => {
                 let (params, patch) = (PatchParams::apply(MANAGER).force(), Patch::Apply(self.with_version(document)));
                 let response = write(leadership, what, api.patch(name, &params, &patch)).await?;
-                drift::accept(api, leadership, &response, document).await?;
+
+                // The plan compares the parsed shard, in which some fields are written differently.
+                let live = response.clone().try_parse::<JitsiShard>().map_or_else(|_| json!(response), |it| json!(it));
+                drift::accept(api, leadership, &live, document).await?;
                 response
             }
             Request::Share(document, manager) => {

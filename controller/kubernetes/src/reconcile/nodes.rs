@@ -114,7 +114,11 @@ impl Nodes {
         let due: Vec<String> = {
             let mut known = self.known();
             known.states.retain(|_, (at, _)| elapsed(*at, now) < STALE_TTL);
-            let is_fresh = |name: &str| known.states.get(name).is_some_and(|(at, _)| elapsed(*at, now) < CACHE_TTL);
+            // Only a node with a problem causes a write, so only that needs the API server's confirmation.
+            let is_usable = |state: &NodeState| !reader.is_fresh() || *state == NodeState::default();
+            let is_fresh = |name: &str| {
+                known.states.get(name).is_some_and(|(at, state)| elapsed(*at, now) < CACHE_TTL && is_usable(state))
+            };
             wanted.iter().filter(|name| !is_fresh(name)).map(|name| (*name).to_owned()).collect()
         };
 

@@ -93,7 +93,11 @@ impl ShardWrites {
     }
 
     async fn send(self, executor: &mut Executor<'_>, shard: &JitsiShard) -> Result<Action, apply::Error> {
-        executor.take(self.before_status).await?;
+        match executor.take(self.before_status).await {
+            // The shard was deleted before it got its finalizer, so it must not be published.
+            Err(error) if error.is_not_found() => return Ok(Action::await_change()),
+            result => result?,
+        }
         if let Some(status) = &self.status {
             write_status(executor, shard, status, self.ends_drain).await?;
         }

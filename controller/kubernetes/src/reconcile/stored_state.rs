@@ -163,10 +163,13 @@ impl StateUpdate {
         !self.releases.is_empty() || self.save.has_writes()
     }
 
-    /// Returns whether the rest of the decision still holds. It does not if the API server has begun or ceased to refuse
-    /// the state, because the stored revisions stay in force during a refusal.
+    /// Returns whether the rest of the decision still holds. It does not after a release, because it could delete that
+    /// object. Nor does it if the API server has begun or ceased to refuse the state, because the stored revisions stay
+    /// in force during a refusal.
     pub(super) async fn send(self, executor: &mut Executor<'_>) -> Result<bool, Error> {
-        executor.take(Step::sequence(self.releases)).await?;
+        if !self.releases.is_empty() {
+            return executor.take(Step::sequence(self.releases)).await.map(|()| false);
+        }
         let result = executor.take(self.save).await;
 
         let context = executor.context;

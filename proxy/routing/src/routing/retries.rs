@@ -66,7 +66,8 @@ impl Routing {
 
     /// Chooses another shard after all shards in `tried` failed to accept a connection.
     ///
-    /// A pinned request cannot go elsewhere, unless this request created the pin and no other request has used it yet.
+    /// A pinned request cannot go elsewhere, unless this request created the pin, no other request has used it yet, and
+    /// there is no cluster that knows of it.
     pub fn fallback(&self, routed: &Routed, tried: &[ShardId]) -> Option<Routed> {
         let shards = self.router.shards();
         let preference = match &routed.room {

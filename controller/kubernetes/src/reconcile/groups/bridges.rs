@@ -157,7 +157,10 @@ pub(super) fn transfer_service_to_pod(pod: &Pod) -> Write {
 }
 
 /// Lists the bridges' own Services, if their exposure needs them.
-pub(super) async fn own_services(reader: &Reader, observed: &GroupsState) -> Result<Option<Vec<Service>>, Error> {
+pub(super) async fn own_services(
+    reader: &Reader,
+    observed: &GroupsState,
+) -> Result<Option<Vec<Service>>, apply::Error> {
     if observed.model.bridges.exposure != ExposureType::NodePort {
         return Ok(None);
     }

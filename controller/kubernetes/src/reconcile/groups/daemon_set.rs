@@ -2,6 +2,7 @@
 
 use controller_api::DRAIN_SINCE;
 use controller_plan::{Note, cordon::node_deadline, report::Report};
+use futures_util::future::{OptionFuture, join_all};
 use k8s_openapi::api::core::v1::Pod;
 use kube::ResourceExt;
 use serde_json::json;
@@ -46,20 +47,19 @@ fn bridges(observed: &GroupsState) -> impl Iterator<Item = PodView<'_>> {
 }
 
 pub(super) async fn poll(context: &Context, observed: &GroupsState) -> Vec<DrainingBridge> {
-    let mut found = Vec::new();
-    for pod in Vec::from_iter(bridges(observed)) {
+    let mut polls = Vec::new();
+    for pod in bridges(observed) {
         let node = pod.node_name().and_then(|name| observed.nodes.get(name));
         let Some(node) = node.filter(|node| node.cordoned || pod.annotation(DRAIN_SINCE).is_some()) else { continue };
 
-        let mut report = None;
-        if let Some(ip) = pod.running_address()
-            && (pod.is_ready() || pod.main_started_at().is_some())
-        {
-            report = Some(context.pod_client.bridge(ip).await);
-        }
-        found.push(DrainingBridge { pod: pod.0.clone(), node: *node, report });
+        let has_process = pod.is_ready() || pod.main_started_at().is_some();
+        let address = if has_process { pod.running_address() } else { None };
+        polls.push(async move {
+            let report = OptionFuture::from(address.map(|ip| context.pod_client.bridge(ip))).await;
+            DrainingBridge { pod: pod.0.clone(), node: *node, report }
+        });
     }
-    found
+    join_all(polls).await
 }
 
 pub(super) fn follow_nodes(observed: &GroupsState, draining: Vec<DrainingBridge>) -> Vec<BridgeSteps> {

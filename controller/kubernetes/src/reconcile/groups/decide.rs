@@ -80,10 +80,13 @@ fn plan(observation: GroupsObservation) -> GroupsUpdate {
         }
     }
 
-    let mut repairs =
-        Vec::from_iter(bridge_services.map(|found| bridges::repair_services(observed, &found, &new_bridges)));
+    let mut repairs = Vec::new();
     if observed.model.jitsi.is_none() {
         repairs.push(recordings::correct_buckets(&observed.pods, &observed.model));
+    }
+    match bridge_services {
+        Ok(found) => repairs.extend(found.map(|found| bridges::repair_services(observed, &found, &new_bridges))),
+        Err(error) => repairs.push(Step::Fail(error)),
     }
 
     GroupsUpdate {

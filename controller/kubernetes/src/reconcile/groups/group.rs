@@ -6,7 +6,7 @@ use std::{
     time::Duration,
 };
 
-use controller_api::{GroupKind, GroupStatus, STATE_LABEL};
+use controller_api::{GroupKind, GroupStatus, REPORT};
 use controller_objects::build::BalancerAddress;
 use controller_plan::{
     Note,
@@ -21,7 +21,7 @@ use futures_util::{StreamExt, stream};
 use jiff::Timestamp;
 use k8s_openapi::api::core::v1::Pod;
 use kube::ResourceExt;
-use serde_json::Value;
+use serde_json::{Map, Value};
 
 use super::{pod_state, state::GroupsState};
 use crate::{
@@ -107,11 +107,13 @@ impl GroupPlan {
         })
     }
 
-    /// Returns whether the plan at most publishes what the pods have reported. The state label is more than that: it
-    /// also depends on other objects, such as the pod's node, which a precondition does not cover.
+    /// Returns whether the plan at most publishes what the pods have reported. Their state and protection are more than
+    /// that: they also depend on other objects, such as the pod's node, which a precondition does not cover.
     pub(super) fn is_only_report(&self) -> bool {
-        let mut patches = self.members.iter().filter_map(|member| member.metadata.as_ref());
-        let changes_state = patches.any(|metadata| metadata["labels"].get(STATE_LABEL).is_some());
+        let keys = |entries: &Value| entries.as_object().into_iter().flat_map(Map::keys).cloned().collect::<Vec<_>>();
+        let patches = self.members.iter().filter_map(|member| member.metadata.as_ref());
+        let mut changed = patches.flat_map(|patch| [keys(&patch["labels"]), keys(&patch["annotations"])].concat());
+        let changes_state = changed.any(|key| key != REPORT);
 
         self.plan.actions.is_empty() && self.notes.is_empty() && self.scaled.is_none() && !changes_state
     }
@@ -196,7 +198,9 @@ pub(super) fn plan(observed: &GroupsState, polled: PolledGroup, allowance: Allow
             BridgeStatus { bridge: &bridge, state, fresh: fresh_report(&bridge, observed.now) }.participants();
         let protected = pod_state::is_protected(&bridge, state, participants, is_replaceable);
 
-        let report = reports.get(&bridge.uid);
+        let stored = PodView(pod).report();
+        let is_due = |report: &&Report| pod_state::needs_update(stored.as_ref(), report, bridge.lost.is_some());
+        let report = reports.get(&bridge.uid).filter(is_due);
         let metadata = pod_state::metadata_patch(pod, protected, state, participants, &group.user_annotations, report);
         members.push(Member { bridge, metadata });
     }
@@ -213,8 +217,12 @@ pub(super) fn plan(observed: &GroupsState, polled: PolledGroup, allowance: Allow
 
 /// Returns the pod's last report if it is recent enough to describe the current state.
 fn fresh_report(bridge: &Bridge, now: Timestamp) -> Option<&Report> {
-    let age = |report: &Report| report.at.and_then(|at| Duration::try_from(now.duration_since(at).abs()).ok());
-    bridge.report.as_ref().filter(|report| age(report).is_some_and(|age| age <= MAX_REPORT_AGE))
+    bridge.report.as_ref().filter(|report| is_recent(report, now))
+}
+
+fn is_recent(report: &Report, now: Timestamp) -> bool {
+    let age = report.at.and_then(|at| Duration::try_from(now.duration_since(at).abs()).ok());
+    age.is_some_and(|age| age <= MAX_REPORT_AGE)
 }
 
 /// Polls every running pod, or reuses its cached response. Returns the reports by pod UID, omitting pods that did not
@@ -255,7 +263,9 @@ async fn poll_pods(
             Ok(report) => Some(Report { at: Some(observed.now), ..report }),
             Err(why) => {
                 tracing::debug!(pod = uid, why, "failed to poll pod");
-                None
+                // One failed poll does not end the evidence that the pod carries calls.
+                let before = leader.cached_report(shard, kind, &uid, observed.now, MAX_REPORT_AGE).flatten();
+                before.filter(|report| !report.is_idle() && is_recent(report, observed.now))
             }
         };
         new.push((uid.clone(), observed.now, report.clone()));

@@ -21,7 +21,7 @@ use super::{
     state::GroupsState,
 };
 use crate::{
-    apply::{Write, ownership},
+    apply::{self, Write, ownership},
     kube_client::reader::Reader,
     observe::{self, PodView},
     reconcile::{
@@ -50,7 +50,7 @@ pub(super) struct GroupsObservation {
     pub(super) bridge_error: Option<Error>,
     pub(super) recorders: Vec<PolledRecorders>,
     /// The bridges' own Services, with the `nodePort` exposure.
-    pub(super) bridge_services: Option<Vec<Service>>,
+    pub(super) bridge_services: Result<Option<Vec<Service>>, apply::Error>,
     pub(super) daemon_set: Vec<DrainingBridge>,
 }
 
@@ -142,16 +142,14 @@ impl GroupsObservation {
 
         // An error in one group must not block the other groups.
         let mut groups = Vec::new();
-        let mut bridge_services = None;
+        let mut bridge_services = Ok(None);
         let mut bridge_error = None;
         if !is_retained {
-            match tokio::try_join!(bridges::group(reader, &state), bridges::own_services(reader, &state)) {
-                Ok((group, services)) => {
-                    groups.extend(group);
-                    bridge_services = services;
-                }
+            match bridges::group(reader, &state).await {
+                Ok(group) => groups.extend(group),
                 Err(error) => bridge_error = Some(error),
             }
+            bridge_services = bridges::own_services(reader, &state).await;
             groups.extend(jigasi::group(&state));
         }
 

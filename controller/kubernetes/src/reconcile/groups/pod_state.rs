@@ -194,7 +194,7 @@ pub(super) fn metadata_patch(
     state: State,
     participants: Option<u64>,
     user_annotations: &BTreeMap<String, String>,
-    polled_report: Option<&Report>,
+    new_report: Option<&Report>,
 ) -> Option<Value> {
     let view = PodView(pod);
     let mut labels = Map::new();
@@ -214,8 +214,7 @@ pub(super) fn metadata_patch(
         annotations.insert(SAFE_TO_EVICT.to_owned(), json!(safe));
     }
 
-    let changed_report = polled_report.filter(|report| needs_update(view.report().as_ref(), report));
-    if let Some(report) = changed_report {
+    if let Some(report) = new_report {
         let text = serde_json::to_string(report).unwrap_or_default();
         annotations.insert(REPORT.to_owned(), json!(text));
     }
@@ -231,13 +230,13 @@ const PARTICIPANTS_INTERVAL: Duration = Duration::from_secs(45);
 /// Minimum interval between updates of the report annotation for minor changes.
 const MINOR_CHANGE_INTERVAL: Duration = Duration::from_secs(600);
 
-/// Returns whether the report annotation needs an update. It shows the load to the other replicas, while the leader
-/// decides by its own polls.
+/// Returns whether the report annotation needs an update. It shows the load to the other replicas. While the pod's node
+/// `is_lost`, it must also show a new leader that the bridge still carries calls, so no change is minor then.
 ///
 /// The update is immediate if a flag has changed, the pod has become empty or occupied, or the stress has changed by at
 /// least 0.1. A change of the participants by a tenth waits for [`PARTICIPANTS_INTERVAL`], and any other change for
 /// [`MINOR_CHANGE_INTERVAL`].
-fn needs_update(before: Option<&Report>, now: &Report) -> bool {
+pub(super) fn needs_update(before: Option<&Report>, now: &Report, is_lost: bool) -> bool {
     let Some(before) = before else { return true };
 
     let flags = |report: &Report| {
@@ -252,7 +251,7 @@ fn needs_update(before: Option<&Report>, now: &Report) -> bool {
     let [old, new] = [before, now].map(|report| report.endpoints.or(report.conferences).unwrap_or_default());
     let is_major = old != new && old.abs_diff(new) >= old.div_ceil(10);
 
-    let interval = if is_major { PARTICIPANTS_INTERVAL } else { MINOR_CHANGE_INTERVAL };
+    let interval = if is_major || is_lost { PARTICIPANTS_INTERVAL } else { MINOR_CHANGE_INTERVAL };
     let same = Report { at: None, ..before.clone() } == Report { at: None, ..now.clone() };
     !same && before.at.zip(now.at).is_none_or(|(before, now)| elapsed(before, now) >= interval)
 }
@@ -280,6 +279,22 @@ mod tests {
             settled: true,
         };
         bridge(&pod.expect("a pod"), None, &desired, &BTreeMap::new())
+    }
+
+    #[test]
+    fn minor_change_is_written_soon_only_for_a_lost_node() {
+        let report = |second, endpoints| Report {
+            at: Timestamp::from_second(second).ok(),
+            endpoints: Some(endpoints),
+            ..Report::default()
+        };
+        let is_due =
+            |second, endpoints, is_lost| needs_update(Some(&report(0, 40)), &report(second, endpoints), is_lost);
+
+        assert!(!is_due(599, 43, false) && is_due(600, 43, false));
+        assert!(!is_due(44, 44, false) && is_due(45, 44, false));
+        assert!(is_due(45, 41, true));
+        assert!(is_due(1, 0, false), "an empty bridge");
     }
 
     /// A bridge with a crashing sidecar container can have participants, so it must not count as crashed.

@@ -1,4 +1,4 @@
-//! Decides what a reconcile of a Jitsi resource writes. No I/O.
+//! Decides what a reconcile of a Jitsi resource writes. No I/O, apart from the random numbers for new keys.
 
 use std::time::Duration;
 

@@ -119,7 +119,7 @@ impl JitsiObservation {
     fn apply_shard(&self, name: &str, desired: (JitsiShardSpec, String), annotations: &Annotations) -> Write {
         let resource = ApiResource::erase::<JitsiShard>(&());
         let target = Target { resource, namespace: self.model.namespace.clone(), name: name.to_owned() };
-        Write::apply(target, self.document(name, desired, annotations))
+        Write::apply_shard(target, self.document(name, desired, annotations))
     }
 
     /// Builds the document to apply for a shard. `drain` is patched separately, so that it survives a template change.

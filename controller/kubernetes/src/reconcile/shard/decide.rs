@@ -1,4 +1,4 @@
-//! Decides what a reconcile of a shard writes. No I/O.
+//! Decides what a reconcile of a shard writes. No I/O, apart from the random numbers for new passwords.
 
 use std::time::Duration;
 

@@ -33,13 +33,13 @@ pub(super) fn add(shard: &JitsiShard) -> Write {
 
 pub(super) fn remove(shard: &impl ResourceExt) -> Write {
     let left: Vec<_> = shard.finalizers().iter().filter(|one| *one != DRAIN_FINALIZER).cloned().collect();
-    set(shard.meta(), &left)
+    set(shard.meta(), &left).ignoring(apply::Error::is_not_found)
 }
 
 fn set(shard: &ObjectMeta, finalizers: &[String]) -> Write {
     let target = Target::new(ApiResource::erase::<JitsiShard>(&()), shard);
     let patch = json!({"metadata": {"finalizers": finalizers}});
-    Write::merge("write the finalizers of", target, patch).ignoring(apply::Error::is_not_found)
+    Write::merge("write the finalizers of", target, patch)
 }
 
 /// Returns whether the namespace is terminating. The check creates a ConfigMap as a dry run, which the API server
