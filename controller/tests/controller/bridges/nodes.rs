@@ -1,9 +1,11 @@
 //! Lost nodes, and a controller without permission to read nodes.
 
+use std::time::Duration;
+
 use controller_api::Phase;
 use k8s_openapi::api::apps::v1::DaemonSet;
 use serde_json::json;
-use testkit::Fault;
+use testkit::{Fault, MERGE};
 
 use crate::support::{TestController, groups::ShardFixture};
 
@@ -29,6 +31,27 @@ async fn bridge_on_deleted_node_is_replaced() {
             if is_replaced { Ok(()) } else { Err(format!("{:?} {group:?}", now.keys())) }
         })
         .await;
+}
+
+/// Only the kubelet has failed, and the bridge's load is too steady for a new report in its pod.
+#[tokio::test(start_paused = true)]
+async fn busy_bridge_on_unreachable_node_survives_a_failed_poll() {
+    const BRIDGE: &str = "alone-jvb-0";
+    let fixture = ShardFixture::bridges(1, json!({})).await;
+    let uid = fixture.pod(BRIDGE).await.metadata.uid;
+    fixture.instances.set(BRIDGE, |one| one.participants = 40);
+
+    let node = fixture.node_of(BRIDGE).await;
+    let condition = json!({"type": "Ready", "status": "Unknown", "lastTransitionTime": fixture.cluster.now()});
+    let status = json!({"status": {"conditions": [condition]}});
+    fixture.nodes().disconnect(&node);
+    fixture.api().patch(&format!("/api/v1/nodes/{node}/status"), MERGE, &status).await.ok();
+    tokio::time::sleep(Duration::from_secs(400)).await;
+    fixture.instances.set(BRIDGE, |one| one.unresponsive = true);
+    tokio::time::sleep(Duration::from_secs(25)).await;
+
+    let pod = fixture.pod(BRIDGE).await.metadata;
+    assert_eq!((pod.uid, pod.deletion_timestamp), (uid, None));
 }
 
 #[tokio::test(start_paused = true)]

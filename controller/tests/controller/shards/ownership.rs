@@ -144,3 +144,15 @@ async fn generated_secret_that_the_spec_names_outlives_its_shard() {
     let after = secret().await;
     assert_eq!((&after["data"], &after["metadata"]["ownerReferences"]), (&before["data"], &Value::Null));
 }
+
+#[tokio::test(start_paused = true)]
+async fn generated_config_map_that_the_spec_names_is_not_pruned() {
+    const MAP: &str = "v1/configmaps/alone-jibri";
+    let kit = ShardFixture::with_leader(json!({"jibri": {"enabled": true}})).await;
+    kit.wait_for_phase("alone", Phase::Ready).await;
+
+    let volumes = json!([{"name": "kept", "configMap": {"name": "alone-jibri"}}]);
+    kit.patch_spec(json!({"jibri": null, "web": {"volumes": volumes}})).await;
+    tokio::time::sleep(2 * MINUTE).await;
+    assert_eq!(kit.api().get(MAP).await.ok()["metadata"]["ownerReferences"], Value::Null);
+}
