@@ -145,6 +145,10 @@ async fn overdue_shard_is_kept_for_a_limited_time_while_its_rooms_move() {
     kit.wait_deleted("jitsi-sample-2").await;
     kit.wait_deleted("jitsi-sample-1").await;
     assert_eq!(kit.interrupted(), ["jitsi-sample-1"], "only the shard whose rooms never moved");
+
+    let mut events = kit.events().await;
+    events.retain(|event| event.reason.as_deref() == Some("Evacuating"));
+    assert!(events.iter().all(|event| event.series.is_none()), "the event is not repeated: {events:?}");
 }
 
 #[tokio::test(start_paused = true)]

@@ -26,7 +26,7 @@ pub(crate) fn split(line: &str, environment: Environment<'_>) -> Vec<String> {
             '\\' => words.escape(&mut chars, quoted),
             '$' if quoted => words.variable(&mut chars, environment),
             '#' if !quoted => break,
-            c if c.is_whitespace() && !quoted => words.end(),
+            c if c.is_ascii_whitespace() && !quoted => words.end(),
             c => words.push(c),
         }
     }
@@ -63,10 +63,10 @@ impl Words {
     fn escape(&mut self, chars: &mut Chars<'_>, quoted: bool) {
         let Some(c) = chars.next() else { return };
         match c {
-            'r' if !quoted => self.push('\r'),
-            'n' if !quoted => self.push('\n'),
-            't' if !quoted => self.push('\t'),
-            'x' if !quoted => {
+            'r' => self.push('\r'),
+            'n' => self.push('\n'),
+            't' => self.push('\t'),
+            'x' => {
                 let digits: String = chars.by_ref().take(2).collect();
                 match u8::from_str_radix(&digits, 16) {
                     Ok(byte) => self.push_bytes(&[byte]),
@@ -118,6 +118,8 @@ mod tests {
         assert_eq!(words(r#"'a "b" #c $POD' "it's #""#), [r#"a "b" #c $POD"#, "it's #"]);
         assert_eq!(words(r#"mode"ht"'tp' "" ''"#), ["modehttp", "", ""]);
         assert_eq!(words(r"^/a\.b/(.*) /\1"), [r"^/a\.b/(.*)", r"/\1"]);
+        assert_eq!(words(r#""caf\xc3\xa9\t" '\x41'"#), ["café\t", r"\x41"]);
+        assert_eq!(words("10\u{a0}€ 東京\u{3000}本社"), ["10\u{a0}€", "東京\u{3000}本社"]);
         assert_eq!(words("# nothing"), [""; 0]);
         assert_eq!(words(r#"regsub(\"%25\",%,g)"#), [r#"regsub("%25",%,g)"#]);
     }

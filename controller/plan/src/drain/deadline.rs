@@ -32,14 +32,15 @@ pub fn evacuation_since(
 
     let tunnels = proxy_views(input).map(|shard| shard.tunnels).max().unwrap_or(0);
     let remaining = if tunnels > 0 { count(tunnels, "participant") } else { "its rooms".to_owned() };
+    let note = Note::warning(
+        "Evacuating",
+        "The drain deadline has passed, so the remaining rooms move to other shards. Their recordings are interrupted. \
+         Without the shard module, they also lose their passwords, lobbies and moderator roles.",
+    );
     let outcome = DrainDecision {
         drain_state: DrainState { over: false, ..overdue.drain_state },
         progress: Progress::Waiting(format!("{remaining} to move to other shards")),
-        notes: vec![Note::warning(
-            "Evacuating",
-            "The drain deadline has passed, so the remaining rooms move to other shards. Their recordings are interrupted. \
-             Without the shard module, they also lose their passwords, lobbies and moderator roles.",
-        )],
+        notes: if requested.is_none() { vec![note] } else { Vec::new() },
         ..*overdue
     };
 

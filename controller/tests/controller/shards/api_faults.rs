@@ -135,6 +135,21 @@ async fn rejected_object_does_not_block_scaling_or_status() {
     kit.wait_ready(1).await;
 }
 
+/// All pods of the shard run, but the proxies cannot find it.
+#[tokio::test(start_paused = true)]
+async fn shard_without_its_web_service_is_not_ready() {
+    let kit = TestController::sample().await;
+    let refusal = Fault::status(403).by("one").on("services").verbs(&["patch"]).named("jitsi-sample-1-web");
+    let refusal = kit.faults().add(refusal);
+    kit.scale(2).await;
+    kit.wait_for_condition("Ready", "False", "refuses to apply Service jitsi-sample-1-web").await;
+
+    tokio::time::sleep(Duration::from_secs(60)).await;
+    assert_eq!(kit.jitsis().get("jitsi-sample").await.unwrap().status.unwrap().ready_shards, 1);
+    kit.faults().remove(refusal);
+    kit.wait_ready(2).await;
+}
+
 /// The CRD accepts a spec that the controller cannot parse. The Jitsi's status reports the error, and its shards are
 /// still reconciled.
 #[tokio::test(start_paused = true)]

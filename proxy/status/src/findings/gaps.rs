@@ -48,7 +48,7 @@ impl Gap {
     pub(super) fn need(self) -> &'static str {
         match self {
             Self::SecondShard => "a second shard on which meetings can start",
-            Self::RejoinSetting => "'tunnels: { rejoin: true }' in the configuration",
+            Self::RejoinSetting => "tunnels.rejoin, which is on by default with jitsi.domain",
             Self::ModuleSetting => "shard_module in the configuration",
             Self::SameSettings => "the same login and settings on all shards",
             Self::Bypass => "a way through this proxy for all clients",

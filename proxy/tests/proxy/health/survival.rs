@@ -61,7 +61,7 @@ async fn status_names_what_a_meeting_lacks_to_survive() {
     shards.1.install_application(RECENT_APPLICATION);
 
     let proxy = TestProxy::start(&(shards.configuration("", false) + "tunnels: {rejoin: off}\n")).await;
-    until_status(&proxy, 0, "Missing: 'tunnels: { rejoin: true }' in the configuration; shard_module").await;
+    until_status(&proxy, 0, "Missing: tunnels.rejoin, which is on by default with jitsi.domain; shard_module").await;
     assert!(proxy.reload(&(shards.configuration("", true) + "rooms: {fail_over_to_drained: false}\n")).await);
     until_status(&proxy, 0, &format!("{SURVIVES}Healthy")).await;
 

@@ -175,6 +175,8 @@ impl ShardObservation {
             && status.state.is_none()
         {
             activity.health.prosody &= runs_spec(&live, model);
+            // The proxies find the shard through its web Service, which the API server may have refused.
+            activity.health.web &= live.get("Service", &build::name(&name, Component::Web)).is_some();
         }
 
         // If polling Jicofo fails, assume that an occupied shard still has calls as long as the Jicofo and Prosody pods

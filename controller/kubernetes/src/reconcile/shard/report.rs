@@ -58,7 +58,12 @@ impl ShardObservation {
             waiting_for = Some(why.clone());
         }
         let pending = if view.draining { None } else { rollout.pending() };
-        if waiting_for.is_none() || (phase == Phase::Pending && rollout.is_blocked()) {
+        let cannot_start = match phase {
+            Phase::Pending => rollout.is_blocked(),
+            Phase::Starting => self.refused_write.is_some(),
+            _ => false,
+        };
+        if waiting_for.is_none() || cannot_start {
             waiting_for.clone_from(&pending);
         }
         waiting_for = self.with_cordon(waiting_for, &drain.progress);
