@@ -4,6 +4,8 @@
 //! (its checksum is stored in an annotation). As a result, a repeated reconcile writes nothing, manual changes to our
 //! fields are reverted, and fields of other managers are preserved. [`drift`] has the exceptions.
 
+use std::collections::BTreeMap;
+
 use controller_api::MANAGER;
 use controller_objects::{
     build::{self, Object},
@@ -110,24 +112,24 @@ pub(crate) async fn apply(client: &Client, leadership: &Leadership, changes: &[C
 
 /// Fails if an object of another owner or application has the name of a new object.
 async fn check_names(client: &Client, changes: &[Change]) -> Result<(), Error> {
-    let mut new: Vec<_> = changes.iter().filter(|change| change.is_new()).collect();
-    new.sort_by_key(|change| &change.target.resource.kind);
+    let new: Vec<_> = changes.iter().filter(|change| change.is_new()).collect();
 
-    for of_kind in new.chunk_by(|one, next| one.target.resource == next.target.resource) {
-        // The controller's Role allows `list` for every kind, but not `get`.
-        let target = &of_kind[0].target;
-        let mut params = ListParams::default();
-        if of_kind.len() == 1 {
-            params = params.fields(&format!("metadata.name={}", target.name));
-        }
-        let found =
-            read(&format!("list {}", target.resource.plural), target.api(client).list_metadata(&params)).await?;
-
-        for Change { target, owner, .. } in of_kind {
-            let existing = found.iter().find(|existing| existing.name_any() == target.name);
-            if existing.zip(owner.as_ref()).is_some_and(|(it, owner)| !ownership::belongs_to(&it.metadata, owner)) {
-                return Err(Error::Foreign(format!("create {} {}", target.resource.kind, target.name)));
+    let mut by_kind = BTreeMap::new();
+    for Change { target, owner, .. } in &new {
+        let kind = &target.resource.kind;
+        if !by_kind.contains_key(kind) {
+            // The controller's Role allows `list` for every kind, but not `get`.
+            let mut params = ListParams::default();
+            if new.iter().filter(|change| change.target.resource.kind == *kind).count() == 1 {
+                params = params.fields(&format!("metadata.name={}", target.name));
             }
+            let what = format!("list {}", target.resource.plural);
+            by_kind.insert(kind, read(&what, target.api(client).list_metadata(&params)).await?);
+        }
+
+        let existing = by_kind[kind].iter().find(|existing| existing.name_any() == target.name);
+        if existing.zip(owner.as_ref()).is_some_and(|(it, owner)| !ownership::belongs_to(&it.metadata, owner)) {
+            return Err(Error::Foreign(format!("create {kind} {}", target.name)));
         }
     }
     Ok(())
