@@ -127,7 +127,7 @@ mod tests {
         let response = timeout(Duration::from_secs(30), probe).await.expect("a slot is released").unwrap();
         assert_eq!(response.status(), 200);
         assert_eq!(response.headers()["connection"], "close");
-        viewers.tell("update".to_owned());
+        viewers.broadcast("update".to_owned());
         for mut stream in streams {
             assert_eq!(stream.chunk().await.unwrap().unwrap(), "data: update\n\n");
         }
