@@ -241,7 +241,7 @@ impl World {
                     }
                 }
                 Action::Delete { name, uid, why } if why.needs_idle_check() => {
-                    self.poll_and_delete(&name, &uid, why)?
+                    self.poll_and_delete(&name, &uid, why)?;
                 }
                 Action::Delete { name, uid, why } => self.delete(&name, &uid, why, None)?,
                 Action::Note(_) => {}
