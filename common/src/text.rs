@@ -6,10 +6,13 @@ use encoding_rs::UTF_8;
 
 /// The error for bytes that are not text. The message is meant to follow the file's name.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("line {line} is not UTF-8 text; save the file as UTF-8")]
-pub struct InvalidText {
-    /// Number of the first such line, starting at 1.
-    pub line: usize,
+pub enum InvalidText {
+    /// The first line with an invalid byte, starting at 1.
+    #[error("line {0} is not UTF-8 text; save the file as UTF-8")]
+    Bytes(usize),
+    /// The last line of a UTF-16 file, to which a command such as `echo >>` has appended.
+    #[error("line {0} was appended as UTF-8 to UTF-16 text; save the file as UTF-8, and type that line again")]
+    Appended(usize),
 }
 
 impl From<InvalidText> for io::Error {
@@ -21,12 +24,18 @@ impl From<InvalidText> for io::Error {
 /// Decodes UTF-8, or the UTF-16 that a byte order mark announces, and removes that mark.
 ///
 /// # Errors
-/// Fails on an invalid byte, and on NUL, which UTF-16 without its mark would otherwise leave in the text.
+/// Fails on an invalid byte, on NUL, which UTF-16 without its mark would otherwise leave in the text, and on a line of
+/// UTF-8 at the end of UTF-16.
 pub fn decode(bytes: &[u8]) -> Result<String, InvalidText> {
     let (text, _, is_malformed) = UTF_8.decode(bytes);
+    let count_lines = |text: &str| text.replace("\r\n", "\n").split(['\n', '\r']).count();
 
+    // Any two bytes of UTF-8 are a valid character in UTF-16, so only the lost line feed reveals the mixture.
+    if bytes.ends_with(b"\n") && !text.ends_with('\n') {
+        return Err(InvalidText::Appended(count_lines(&text)));
+    }
     match text.find(|c| c == '\0' || (is_malformed && c == char::REPLACEMENT_CHARACTER)) {
-        Some(at) => Err(InvalidText { line: text[..at].replace("\r\n", "\n").split(['\n', '\r']).count() }),
+        Some(at) => Err(InvalidText::Bytes(count_lines(&text[..at]))),
         None => Ok(text.into_owned()),
     }
 }
@@ -103,7 +112,18 @@ mod tests {
             ("UTF-16 without its mark", b"a\0\n\0", 1),
             ("UTF-32", b"\xff\xfe\0\0a\0\0\0", 1),
         ] {
-            assert_eq!(decode(bytes), Err(InvalidText { line }), "{what}");
+            assert_eq!(decode(bytes), Err(InvalidText::Bytes(line)), "{what}");
+        }
+    }
+
+    #[test]
+    fn utf8_line_appended_to_utf16_is_refused() {
+        for appended in ["ENABLE_AUTH=1\n", "192.0.2.10\n", "café\r\n"] {
+            for to_bytes in [u16::to_le_bytes, u16::to_be_bytes] {
+                let saved: Vec<u8> =
+                    "\u{feff}a\r\n".encode_utf16().flat_map(to_bytes).chain(appended.bytes()).collect();
+                assert_eq!(decode(&saved), Err(InvalidText::Appended(2)), "{appended:?}");
+            }
         }
     }
 }

@@ -9,6 +9,7 @@ use std::{
 };
 
 use async_trait::async_trait;
+use common::text::{self, InvalidText};
 use serde::Deserialize;
 use serde_json::Value;
 use tokio::process::Command;
@@ -190,10 +191,12 @@ impl Custom {
         let output =
             self.run(script, command, MAX_LIST_SIZE).await.map_err(|error| Error::NotDone(error.to_string()))?;
 
-        let machines = match (output.into_complete().map(|bytes| common::text::decode(&bytes)), group) {
+        let machines = match (output.into_complete().map(|bytes| text::decode(&bytes)), group) {
             (Some(Ok(output)), Some(group)) => parse_group_list(output.as_bytes(), group),
             (Some(Ok(output)), None) => parse_list(output.as_bytes(), &self.owner),
-            (Some(Err(error)), _) => Err(format!("line {} of the output is not UTF-8 text; print UTF-8", error.line)),
+            (Some(Err(InvalidText::Bytes(line) | InvalidText::Appended(line))), _) => {
+                Err(format!("line {line} of the output is not UTF-8 text; print UTF-8"))
+            }
             (None, _) => Err(format!("the output is larger than {} MiB", MAX_LIST_SIZE >> 20)),
         };
         machines.map_err(|error| Error::NotDone(format!("{}: {error}", script.display())))
