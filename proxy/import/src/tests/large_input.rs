@@ -124,6 +124,14 @@ fn rules_are_converted_up_to_the_limit_of_routes() {
 }
 
 #[test]
+fn map_is_read_whole_with_all_line_ends() {
+    for end in ["\n", "\r\n", "\r"] {
+        let (_, report) = run(&by_map("req.hdr(host)"), &["a.example new", "a/b new", ""].join(end));
+        assert!(report.contains("not translated: a/b new"), "{end:?}: {report}");
+    }
+}
+
+#[test]
 fn host_maps_are_converted_or_refused_with_the_limit() {
     let config = by_map("req.hdr(host)") + "frontend g\nbind :80\nuse_backend %[hdr(host),map(test.map)]\n";
     let hosts = |count| lines(count, |n| format!("h{n}.example new"));
