@@ -179,6 +179,13 @@ async fn shards_that_reject_only_the_health_check_stay_up() {
                 assert_eq!(why(&proxy.shard("s1").await), FINE, "{port}");
             }
         }
+        // This many failed checks would mark the shard as down.
+        let prefix = format!("{} ", shard.address(port).port());
+        let is_check = |line: &&str| line.starts_with(&prefix) && line.contains("roompin-probe");
+        let checks = || shard.access_log().lines().filter(is_check).count();
+        let before = checks();
+        until("four more checks", async || checks() >= before + 4).await;
+
         assert_eq!(proxy.shard("s1").await["state"], "ready", "{port}");
         assert_eq!(status(&proxy).await, 200, "{port}");
         assert!(proxy.reload(&shard.configuration(port, fields, WITH_HOST)).await);

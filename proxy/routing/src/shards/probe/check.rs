@@ -10,6 +10,9 @@ use router_core::{
 
 use super::ProbeError;
 
+/// A request target to which a web server responds with an error, even if it closes the connection for unknown hosts.
+pub(super) const INVALID_PATH: &str = "%";
+
 /// The kind and configuration of a health check.
 #[derive(Clone)]
 pub(super) enum Check {

@@ -14,7 +14,7 @@ use tokio::time::{Instant, timeout, timeout_at};
 
 use super::{
     ProbeError, agent,
-    check::{Check, Success},
+    check::{Check, INVALID_PATH, Success},
 };
 use crate::shards::{
     connect::Connector,
@@ -189,13 +189,29 @@ impl<'a> Runner<'a> {
                 Check::Agent(_) => agent::probe(stream).await.map(Success::Agent),
                 Check::Http(probe) => {
                     let connection = connection.insert(Connection::new(stream));
-                    self.request(connection, probe, connector).await.map(Success::Status)
+                    let result = self.request(connection, probe, connector).await;
+
+                    // A web server can reject an unknown host by closing the connection, instead of with a 4xx status.
+                    let is_host_guessed = probe.may_lack && probe.host.is_none() && connector.site().is_none();
+                    if is_host_guessed
+                        && matches!(result, Err(ProbeError::Closed | ProbeError::Io(_)))
+                        && self.is_web_server(connector, address).await
+                    {
+                        return Err(ProbeError::Status(400));
+                    }
+                    result.map(Success::Status)
                 }
             }
         };
 
         let result = timeout_at(end, exchange).await.unwrap_or_else(|_| Err(timed_out(ProbeError::Timeout(limit))));
         (result, connection)
+    }
+
+    /// Returns whether the address responds to an invalid request. A port forwarder whose target has died does not.
+    async fn is_web_server(&self, connector: &Connector, address: SocketAddr) -> bool {
+        let Ok(stream) = connector.connect(address).await else { return false };
+        Connection::new(stream).send(&Request::new(Method::GET, INVALID_PATH, None, self.shard.as_str())).await.is_ok()
     }
 }
 

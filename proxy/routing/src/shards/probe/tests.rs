@@ -116,6 +116,28 @@ async fn responses_are_classified() {
 }
 
 #[tokio::test]
+async fn default_check_distinguishes_a_rejected_host_from_a_dead_target() {
+    let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await.unwrap();
+    let web_server = listener.local_addr().unwrap();
+    tokio::spawn(async move {
+        while let Ok((mut stream, _)) = listener.accept().await {
+            if !request(&mut stream).await.starts_with("GET /") {
+                stream.write_all(b"HTTP/1.1 400 Bad Request\r\n\r\n").await.unwrap();
+            }
+        }
+    });
+    let forwarder = serve_text("").await;
+
+    let shard = fixtures::name("web-0");
+    for (address, host, passes) in [(web_server, None, true), (web_server, Some("a"), false), (forwarder, None, false)]
+    {
+        let check = Check::Http(Arc::new(HttpProbe { may_lack: true, host: host.map(Into::into), ..http() }));
+        let error = Runner::new(&shard, &check).run(&Connector::default(), &[address], None).await.err().unwrap();
+        assert_eq!(check.tolerates(&error), passes, "{host:?}: {error}");
+    }
+}
+
+#[tokio::test]
 async fn http_check_sends_configured_request_and_times_out() {
     let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await.unwrap();
     let addresses = [listener.local_addr().unwrap()];

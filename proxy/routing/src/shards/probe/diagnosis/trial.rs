@@ -10,13 +10,11 @@ use super::{BOSH_PATH, Observation, Symptom, advice};
 use crate::shards::{
     connect::{ShardStream, Transport},
     http::{Connection, Request, ResponseHead},
-    probe::Check,
+    probe::check::{Check, INVALID_PATH},
 };
 
 /// Minimum timeout of a request. A shard that is only slow must not look as if it rejected the settings.
 const MIN_TIMEOUT: Duration = Duration::from_secs(2);
-/// A request target to which a web server responds with an error, even if it closes the connection for unknown hosts.
-const INVALID_PATH: &str = "%";
 
 /// One diagnosis of a shard.
 pub(super) struct Trial<'a> {
@@ -25,7 +23,7 @@ pub(super) struct Trial<'a> {
     configured_host: Option<&'a str>,
     /// The `Host` header of the health check.
     host: &'a str,
-    /// Whether this is the default HTTP check, whose failures do not count until it has passed once.
+    /// Whether this is the default HTTP check, for which a 4xx status counts as a success.
     is_default_check: bool,
     timeout: Duration,
 }
