@@ -20,6 +20,7 @@ import { $, Rows, count, make, number, state, text } from "./common.js";
  * @property {Outcome} media
  * @property {boolean | null} module Whether the shard module is connected.
  * @property {string | null} [jitsi] The build number of the web application.
+ * @property {boolean | null} [jitsi_supported] Whether that release is recent enough for the silent rejoin.
  * @property {Step[]} joining
  */
 
@@ -44,6 +45,9 @@ const OUTCOMES = {
 /** @type {Record<string, string>} */
 const STEP_NAMES = { tls: "TLS", page: "Page", websocket: "WebSocket", login: "Login", conference: "Conference", media: "Media" };
 
+/** Steps that only some sites can check. They are omitted unless a shard has a result. */
+const OPTIONAL_STEPS = ["tls", "media"];
+
 /**
  * The result columns by heading, in the order of proxy.html.
  * @type {Record<string, (check: Check) => Result>}
@@ -56,7 +60,11 @@ const COLUMNS = {
   Login: ({ login }) => (login === null ? NOT_CHECKED : { label: login, style: "plain" }),
   Media: ({ media }) => outcomeResult(media),
   Module: ({ module }) => flagResult(module, { label: "connected", style: "good" }, { label: "not connected", style: "warn" }),
-  Jitsi: ({ jitsi }) => (jitsi ? { label: jitsi, style: "plain" } : NOT_CHECKED),
+  Jitsi({ jitsi, jitsi_supported: isSupported }) {
+    if (!jitsi) return NOT_CHECKED;
+    if (isSupported === false) return { label: `${jitsi} (too old to rejoin)`, style: "warn" };
+    return { label: isSupported ? `${jitsi} (supported)` : jitsi, style: "plain" };
+  },
 };
 
 /**
@@ -147,6 +155,7 @@ cells.push({
   show(cell, row) {
     const [list] = cell.children;
     row.check.joining.forEach((step, n) => showStep(list.children[n] ?? list.appendChild(createStep()), step));
+    while (list.children.length > row.check.joining.length) list.lastChild?.remove();
   },
 });
 const table = new Rows($("check-rows"), cells);
@@ -157,7 +166,10 @@ const table = new Rows($("check-rows"), cells);
  * @returns {void}
  */
 export function showChecks(shards) {
-  const rows = shards.flatMap(({ name, check }) => (check ? [{ key: name, check }] : []));
+  const checked = new Set(shards.flatMap(({ check }) => check?.joining ?? []).map((it) => it.state && it.step));
+  /** @param {Step} step */
+  const isShown = ({ step }) => checked.has(step) || !OPTIONAL_STEPS.includes(step);
+  const rows = shards.flatMap(({ name, check }) => (check ? [{ key: name, check: { ...check, joining: check.joining.filter(isShown) } }] : []));
   table.show(rows.sort((a, b) => rank(a) - rank(b)));
   $("checks-card")?.toggleAttribute("hidden", rows.length === 0);
 
@@ -167,7 +179,7 @@ export function showChecks(shards) {
 
 /**
  * Shows whether a meeting would survive the loss of its shard. A process without shards sends no result.
- * @param {{survives: boolean | null, text: string, prediction?: {lines: string[]} | null} | null | undefined} survival
+ * @param {{survives: boolean | null, set_up?: boolean, text: string, prediction?: {lines: string[]} | null} | null | undefined} survival
  * @returns {void}
  */
 export function showSurvival(survival) {
@@ -175,6 +187,8 @@ export function showSurvival(survival) {
   if (!survival) return;
 
   const style = survival.survives ? "good" : "warn";
-  state($("survival-result"), survival.text, survival.survives === null ? "unknown" : style);
-  text($("prediction"), survival.prediction?.lines.join("\n") ?? "");
+  // A site that has not set up the silent rejoin has nothing to be warned of.
+  const isPlain = survival.set_up === false;
+  state($("survival-result"), survival.text, isPlain || survival.survives === null ? "unknown" : style);
+  text($("prediction"), isPlain ? "" : (survival.prediction?.lines.join("\n") ?? ""));
 }

@@ -6,6 +6,21 @@ const plain = new Intl.NumberFormat("en");
 export const number = (n) => (n === null || n === undefined ? "–" : plain.format(n));
 export const count = (n, one, many) => `${number(n)} ${n === 1 ? one : many}`;
 
+/** Formats a count that may be unknown, or only a lower bound. An unknown count never reads as 0. */
+export function known(n, isComplete = true) {
+  if (n === null || n === undefined || (n === 0 && !isComplete)) return "unknown";
+  return isComplete ? number(n) : `at least ${number(n)}`;
+}
+
+/**
+ * Percent-encodes control characters other than tabs and line feeds, and those that change the direction of text. All
+ * text passes through this function on its way into the page, because clients and shards choose some of it.
+ */
+export const visible = (value) => String(value).replace(/(?![\t\n])[\p{Cc}\p{Bidi_Control}\p{Zl}\p{Zp}]/gu, encodeURIComponent);
+
+/** Returns a room's name on one line, or the beginning of its key. */
+export const roomLabel = ({ name, key }) => visible(name ?? key.slice(0, 8)).replace(/[\t\n]/g, encodeURIComponent);
+
 /** Seconds in the two units that matter. */
 export function span(seconds) {
   if (seconds === null || seconds === undefined) return "–";
@@ -16,12 +31,14 @@ export function span(seconds) {
   return `${Math.floor(s / 86400)} d ${Math.floor((s % 86400) / 3600)} h`;
 }
 
-/** The time of day by the reader's clock. */
-export const clock = (ms) => new Date(ms).toLocaleTimeString("en-GB");
+const utc = new Intl.DateTimeFormat("en-GB", { timeZone: "UTC", day: "numeric", month: "short", hour: "2-digit", minute: "2-digit", second: "2-digit" });
+
+/** Creates a `time` element. It uses UTC, as the findings and the logs do. */
+export const time = (ms) => make("time", { datetime: new Date(ms).toISOString() }, utc.format(ms));
 
 /** Writes only what differs: a screen reader is not told the same thing twice, and nothing is laid out for nothing. */
 export function text(node, value) {
-  const now = String(value);
+  const now = visible(value);
   if (node.textContent !== now) node.textContent = now;
 }
 
@@ -31,8 +48,44 @@ export function make(tag, attributes = {}, ...children) {
     if (name.startsWith("on")) node.addEventListener(name.slice(2), value);
     else if (value !== null && value !== undefined && value !== false) node.setAttribute(name, value === true ? "" : value);
   }
-  node.append(...children);
+  node.append(...children.map((child) => (typeof child === "string" ? visible(child) : child)));
   return node;
+}
+
+/** Replaces a node's children if their text differs. A focused link passes the focus to its successor. */
+export function fill(node, ...children) {
+  const next = make("div", {}, ...children);
+  if (node.textContent === next.textContent) return;
+  const focused = [...node.querySelectorAll("a")].indexOf(document.activeElement);
+  node.replaceChildren(...next.childNodes);
+  node.querySelectorAll("a")[focused]?.focus({ preventScroll: true });
+}
+
+/** Enables or disables a button. The attribute `disabled` would take the focus away, so handlers ask `isEnabled`. */
+export const enable = (button, isOn) => button.setAttribute("aria-disabled", !isOn);
+export const isEnabled = (button) => button.getAttribute("aria-disabled") !== "true";
+
+const REQUEST_TIMEOUT = 30_000;
+
+/**
+ * Sends a request to the admin API, and returns its JSON. It throws an error for the reader, which has a `status` if
+ * the API itself refused the request.
+ */
+export async function request(path, options = {}) {
+  // `fetch` rejects a relative URL if the page's own contains a password.
+  const url = new URL(path, location.origin + location.pathname);
+  const response = await fetch(url, { ...options, signal: AbortSignal.timeout(REQUEST_TIMEOUT) }).catch(() => null);
+  if (!response) throw new Error("The proxy is not responding");
+
+  const body = await response.json().catch(() => null);
+  if (response.ok && body) return body;
+  if (body?.error) throw Object.assign(new Error(body.error), { status: response.status });
+  throw new Error(`The response, with status ${response.status}, is incomplete or not from the proxy`);
+}
+
+/** Returns the focus to an element, or to `fallback` if the element is no longer shown. */
+export function refocus(element, fallback) {
+  (element.checkVisibility() ? element : fallback).focus({ preventScroll: true });
 }
 
 /** A table's rows by key. A column has `make(cell, row)`, once, and `show(cell, row)`, whenever the row is shown. */
@@ -79,7 +132,7 @@ export class Rows {
         this.rows.delete(key);
       }
     }
-    if (focused?.isConnected && document.activeElement !== focused) focused.focus({ preventScroll: true });
+    if (focused && document.activeElement !== focused) refocus(focused, this.body.closest(".scroll"));
   }
 }
 
@@ -133,22 +186,25 @@ export function trend(cell, values, what, every) {
 
 /** Events as they come, the latest first; those that come while one looks are said aloud. */
 export class Log {
-  constructor(list, aloud, most = 100) {
-    Object.assign(this, { list, aloud, most, last: 0 });
+  /** `render` returns the nodes and strings that show an event's text. */
+  constructor(list, aloud, render = (event) => [event.text]) {
+    Object.assign(this, { list, aloud, render, most: 100, last: null });
   }
 
-  clear() {
+  /** Shows exactly these events. The list stays untouched, and keeps the focus, if it already ends with the last one. */
+  reset(events) {
+    if (JSON.stringify(events.at(-1)) === JSON.stringify(this.last)) return;
     this.list.replaceChildren();
-    this.last = 0;
+    this.last = null;
+    this.add(events, true);
   }
 
   add(events, quiet) {
     for (const event of events) {
-      if (event.id <= this.last) continue;
-      this.last = event.id;
-      const when = make("time", { datetime: new Date(event.at_ms).toISOString() }, clock(event.at_ms));
+      if (event.id <= this.last?.id) continue;
+      this.last = event;
       const mark = make("span", { class: `state ${event.weight}` }, make("span", { class: "out-of-sight" }, `${{ good: "OK", warn: "Warning", bad: "Error" }[event.weight] ?? "Info"}:`));
-      this.list.prepend(make("li", {}, when, mark, make("span", { class: "what" }, event.text)));
+      this.list.prepend(make("li", {}, time(event.at_ms), mark, make("span", { class: "what" }, ...this.render(event))));
     }
     while (this.list.childElementCount > this.most) this.list.lastElementChild.remove();
     if (!quiet && events.length) text(this.aloud, events.slice(-3).map((event) => event.text).join(". "));
@@ -206,11 +262,13 @@ export function theme(button) {
 
 /** Shows whether what the page says is fresh. */
 export function link(main, mark, notice) {
+  const LOST = "Disconnected · ";
   return (up, seconds) => {
+    if (up === document.title.startsWith(LOST)) document.title = up ? document.title.slice(LOST.length) : LOST + document.title;
     main.classList.toggle("lost", !up);
     mark.classList.toggle("lost", !up);
     text(mark, up ? "live" : "disconnected");
     notice.hidden = up;
-    if (!up) text(notice, `No update received for ${span(seconds)}, so this page may be out of date. Reconnecting…`);
+    if (!up) text(notice, `No update received for ${span(seconds)}, so this page is out of date. Reconnecting…`);
   };
 }

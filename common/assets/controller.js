@@ -1,5 +1,5 @@
 // The controller's status page: pictures as they come, shown.
-import { $, Log, Rows, count, link, listen, make, number, span, state, text, theme, trend } from "./common.js";
+import { $, Log, Rows, count, known, link, listen, make, number, span, state, text, theme, trend } from "./common.js";
 import { showVerdict } from "./health.js";
 
 const log = new Log($("log"), $("aloud"));
@@ -72,11 +72,11 @@ const bridgeRows = new Rows($("bridge-rows"), [
   {
     make: (cell) => cell.append(make("span", { class: "meter", "aria-hidden": "true" }, make("span")), make("span")),
     show(cell, row) {
-      const known = row.stress !== null;
-      cell.children[0].hidden = !known;
+      const hasStress = row.stress !== null;
+      cell.children[0].hidden = !hasStress;
       cell.children[0].firstElementChild.style.width = `${Math.min(100, 100 * (row.stress ?? 0))}%`;
       cell.children[0].className = `meter ${row.stress >= 0.9 ? "bad" : row.stress >= 0.7 ? "warn" : ""}`;
-      text(cell.children[1], known ? row.stress.toFixed(2) : "–");
+      text(cell.children[1], hasStress ? row.stress.toFixed(2) : "–");
     },
   },
   figure("endpoints"),
@@ -87,16 +87,16 @@ const recorderRows = new Rows($("recorder-rows"), [named(reason), word("state"),
 
 function take(message) {
   at = message.at;
-  if (message.full) log.clear();
   if (message.picture) picture = message.picture;
   if (message.trends) trends = message.trends;
-  if (message.events) log.add(message.events, message.full);
+  if (message.full) log.reset(message.events ?? []);
+  else log.add(message.events ?? []);
   if (picture) show();
 }
 
 function sum(list, field) {
-  const known = list.map((row) => row[field]).filter((value) => value !== null);
-  return { total: known.reduce((all, value) => all + value, 0), unknown: list.length - known.length };
+  const values = list.map((row) => row[field]).filter((value) => value !== null);
+  return { total: values.reduce((all, value) => all + value, 0), unknown: list.length - values.length };
 }
 
 function show() {
@@ -119,7 +119,7 @@ function show() {
   text($("f-shards-note"), waiting ? `${number(waiting)} with pending steps` : "no pending steps");
   text($("shards-count"), count(shards.length, "shard", "shards"));
   const conferences = sum(shards, "conferences");
-  text($("f-conferences"), number(conferences.total));
+  text($("f-conferences"), known(conferences.total, conferences.unknown === 0));
   text($("f-conferences-note"), conferences.unknown ? `no data from ${count(conferences.unknown, "shard", "shards")}` : "reported by Jicofo");
   const jvbs = bridges.filter((row) => row.kind === "bridge");
   text($("f-bridges"), `${of(jvbs, "active")} of ${jvbs.length}`);

@@ -1,4 +1,4 @@
-// Shows the number of rooms, and the participants of a room as far as this replica knows them.
+// Shows the number of rooms, and tells whether this replica's own counts are complete.
 import { $, number, text } from "./common.js";
 
 /**
@@ -59,15 +59,4 @@ export class RoomsTile {
  */
 export function hasPeers({ members, own }) {
   return members.length > 1 || own.missing_replicas > 0;
-}
-
-/**
- * Describes a room's participants. Replicas share tunnel counts per shard, so a room's count is only a lower bound.
- * @param {number} tunnels The room's open tunnels on this replica.
- * @param {Cluster} cluster
- * @returns {string}
- */
-export function participants(tunnels, cluster) {
-  if (!hasPeers(cluster)) return number(tunnels);
-  return tunnels > 0 ? `at least ${number(tunnels)}` : "unknown";
 }

@@ -1,4 +1,5 @@
 // Shows the findings, and the validity of certificates, on a status page.
+import { count, fill, make, visible } from "./common.js";
 
 /**
  * @typedef {object} Validity
@@ -38,15 +39,6 @@ const MAX_SUBJECTS = 5;
 const DAY_MS = 86_400_000;
 
 /**
- * @param {number} n
- * @param {string} noun
- * @returns {string}
- */
-function plural(n, noun) {
-  return `${n.toLocaleString("en")} ${noun}${n === 1 ? "" : "s"}`;
-}
-
-/**
  * Describes the remaining validity of a certificate, for example "in 4 days".
  * @param {Certificate} certificate
  * @param {number} nowMs
@@ -56,7 +48,7 @@ export function expiry({ expires_ms: expiresMs, expiring_ms: expiringMs }, nowMs
   if (expiresMs === null) return { severity: "bad", text: "not available" };
   if (expiresMs <= nowMs) return { severity: "bad", text: "expired" };
   const days = Math.floor((expiresMs - nowMs) / DAY_MS);
-  return { severity: nowMs > (expiringMs ?? expiresMs) ? "warn" : "good", text: days === 0 ? "within a day" : `in ${plural(days, "day")}` };
+  return { severity: nowMs > (expiringMs ?? expiresMs) ? "warn" : "good", text: days === 0 ? "within a day" : `in ${count(days, "day", "days")}` };
 }
 
 /**
@@ -66,9 +58,7 @@ export function expiry({ expires_ms: expiresMs, expiring_ms: expiringMs }, nowMs
  * @returns {HTMLElement}
  */
 function element(tag, className, ...children) {
-  const node = Object.assign(document.createElement(tag), { className });
-  node.append(...children);
-  return node;
+  return make(tag, { class: className }, ...children);
 }
 
 /**
@@ -79,25 +69,25 @@ function element(tag, className, ...children) {
 export function showVerdict({ severity, summary, findings, notes = [] }) {
   const style = summary === "Healthy" ? "good" : STYLES[severity ?? "info"];
   const name = document.querySelector("h1")?.textContent ?? "";
-  document.title = style === "bad" || style === "warn" ? `${summary} · ${name}` : name;
+  document.title = style === "bad" || style === "warn" ? `${visible(summary)} · ${name}` : name;
   document.querySelector(".top")?.setAttribute("data-severity", style);
 
   // A screen reader announces every change of the header.
-  const header = document.getElementById("health");
-  if (header?.textContent !== summary) header?.replaceChildren(element("span", `state ${style}`, summary));
+  fill(document.getElementById("health"), element("span", `state ${style}`, summary));
 
   const listed = [...findings, ...notes.map((note) => ({ ...note, severity: "note" }))];
   const items = listed.map(({ severity, pending, subjects, cause, cure, link, replicas = [] }) => {
     const more = subjects.length > MAX_SUBJECTS ? ` and ${subjects.length - MAX_SUBJECTS} more` : "";
-    const about = subjects.length > 0 ? `${subjects.slice(0, MAX_SUBJECTS).join(", ")}${more}: ` : "";
+    const names = subjects.slice(0, MAX_SUBJECTS).flatMap((subject) => [", ", make("bdi", {}, subject)]);
+    const about = names.length > 0 ? [...names.slice(1), `${more}: `] : [];
     const label = element("span", `state ${STYLES[severity]}`, pending ? "pending" : severity);
     const advice = element("div", "soft", cure, replicas.length > 0 ? ` Reported by ${replicas.join(", ")}.` : "");
     if (link?.startsWith("https://")) advice.append(" ", Object.assign(element("a", "", "Explanation"), { href: link }));
 
-    return element("li", "", label, element("div", "", element("b", "", about), cause, advice));
+    return element("li", "", label, element("div", "", element("b", "", ...about), cause, advice));
   });
 
   const list = document.getElementById("findings");
   list?.toggleAttribute("hidden", items.length === 0);
-  if (list?.textContent !== items.map((item) => item.textContent).join("")) list?.replaceChildren(...items);
+  if (list) fill(list, ...items);
 }

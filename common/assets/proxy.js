@@ -1,6 +1,6 @@
 // The proxy's status page: a stream of what changed, kept as a picture, and shown.
 import { showChecks, showSurvival } from "./checks.js";
-import { $, Log, Rows, clock, count, link, listen, make, number, span, state, text, theme, trend } from "./common.js";
+import { $, Log, Rows, count, known, link, listen, make, number, span, state, text, theme, trend } from "./common.js";
 import { hasPeers } from "./counts.js";
 import { expiry, showVerdict } from "./health.js";
 import { Orders } from "./orders.js";
@@ -9,7 +9,14 @@ import { Rooms } from "./rooms.js";
 const picture = { own: {}, shards: new Map(), members: [], trends: {}, every: 10, at: 0, media: null, relays: [], certificates: [], refused_reload: null };
 const orders = new Orders(() => picture, () => rooms.ask());
 const rooms = new Rooms(() => picture, orders);
-const log = new Log($("log"), $("aloud"));
+const log = new Log($("log"), $("aloud"), withRoomLinks);
+
+/** Turns the short keys in an event about rooms into links to those rooms. */
+function withRoomLinks(event) {
+  if (!["move", "order"].includes(event.about)) return [event.text];
+  const parts = event.text.split(/(?<= )([0-9a-f]{8})(?=[ ,]|$)/);
+  return parts.map((part, n) => (n % 2 && !picture.shards.has(part) ? rooms.link(event.room ?? part, make("span", { class: "code" }, part)) : part));
+}
 
 const figure = (name) => ({ show: (cell, row) => text(cell, number(row[name])) });
 const perSecond = (name) => ({
@@ -54,7 +61,8 @@ const shardRows = new Rows($("shard-rows"), [
     },
   },
   { class: "n", ...figure("rooms") },
-  { class: "n", ...figure("people") },
+  { class: "n participants", show: (cell, row) => text(cell, known(row.check?.participants)) },
+  { class: "n wider", ...figure("people") },
   { class: "n wider", ...figure("here") },
   perSecond("rate"),
   perSecond("errors"),
@@ -190,7 +198,6 @@ function take(message) {
     picture.shards.clear();
     picture.trends = message.trends;
     picture.every = message.every_s;
-    log.clear();
   }
   for (const shard of message.shards ?? []) picture.shards.set(shard.name, { key: shard.name, ...shard });
   for (const name of message.gone ?? []) {
@@ -210,7 +217,8 @@ function take(message) {
   if (message.verdict) showVerdict(message.verdict);
   if (message.verdict) showSurvival(message.verdict.survival);
   if (message.own) picture.own = message.own;
-  log.add(message.events ?? [], message.full);
+  if (message.full) log.reset(message.events ?? []);
+  else log.add(message.events ?? []);
   show();
   if (message.full) rooms.start();
 }
@@ -235,7 +243,6 @@ function show() {
   $("names-off").hidden = own.room_names;
   $("participants-partial").hidden = !hasPeers(picture);
   text($("who"), `${own.version}, up ${span((picture.at - own.started_ms) / 1000)}`);
-  $("live").title = `as of ${clock(picture.at)}`;
 
   const of = (word) => shards.filter((shard) => shard.state === word).length;
   text($("f-shards"), `${of("ready")} of ${shards.length}`);
@@ -245,11 +252,11 @@ function show() {
   rooms.tile.setStreamed(sum(shards, "rooms"));
   text($("f-rooms-note"), `limit ${number(own.max_rooms)}`);
   const people = sum(shards, "people");
-  text($("f-people"), own.participants == null ? "–" : number(own.participants));
+  text($("f-people"), known(own.participants));
   text($("f-people-note"), count(people, "tunnel", "tunnels") + (picture.members.length > 1 ? `, ${number(sum(shards, "here"))} on this replica` : ""));
   text($("f-rate"), number(Math.round(sum(shards, "rate"))));
   const errors = sum(shards, "errors");
-  text($("f-rate-note"), errors ? `${errors.toFixed(1)} errors per second` : "no errors");
+  text($("f-rate-note"), (errors ? `${errors.toFixed(1)} errors per second` : "no errors") + (hasPeers(picture) ? ", on this replica" : ""));
   const ready = picture.members.filter((member) => member.state === "ready").length;
   text($("f-members"), picture.members.length ? `${ready} of ${picture.members.length + picture.own.missing_replicas}` : "1");
   const lag = Math.max(0, ...picture.members.map((member) => member.link?.lag_ms ?? 0));
@@ -261,4 +268,8 @@ function show() {
 }
 
 theme($("theme"));
-listen("v1/stream", take, link($("main"), $("live"), $("lost")));
+const showLink = link($("main"), $("live"), $("lost"));
+listen("v1/stream", take, (isUp, seconds) => {
+  showLink(isUp, seconds);
+  orders.setConnected(isUp);
+});

@@ -2,9 +2,12 @@
 
 mod accessibility;
 pub(crate) mod browser;
+mod controller;
 mod crowded;
-mod machines;
+mod dialog;
 mod operator;
 mod retry;
+mod rooms;
+mod state;
 mod stream;
 mod timings;

@@ -12,7 +12,7 @@ use crate::support::{
 use crate::tls::client::Tls;
 
 /// Writes a certificate and its key to one file. The certificate has four full days left.
-fn write_expiring_certificate(path: &Path) {
+pub(super) fn write_expiring_certificate(path: &Path) {
     let key = rcgen::KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).unwrap();
     let mut params = rcgen::CertificateParams::new(["meet.example".into(), "*.meet.example".into()]).unwrap();
     let now = Duration::from_secs(jiff::Timestamp::now().as_second().unsigned_abs());
@@ -62,7 +62,7 @@ async fn page_shows_problems_and_is_accessible_at_every_screen_size() {
         ("#findings", "reload was refused"),
         ("#findings", "certificate expires in 4 days"),
         ("#findings", "turn: connections cannot be relayed"),
-        ("#survival", "would not survive the loss of its shard"),
+        ("#survival", "If a shard fails"),
         ("#check-rows", "Conference"),
         ("#relay-rows", "Connection refused"),
         ("#reload", "<b>soon</b>"),
@@ -76,7 +76,7 @@ async fn page_shows_problems_and_is_accessible_at_every_screen_size() {
     }
     let plain = proxy.admin_request("GET", "/").await.body;
     assert!(plain.contains("&lt;b&gt;soon") && plain.contains("meet.pem"), "shown without JavaScript: {plain}");
-    for (width, height) in [(1280, 1100), (1024, 900), (400, 1900)] {
+    for (width, height) in [(1280, 1100), (1024, 900), (390, 1900)] {
         browser.set_viewport(width, height).await;
         for scheme in ["light", "dark"] {
             browser.set_color_scheme(scheme).await;
@@ -85,14 +85,11 @@ async fn page_shows_problems_and_is_accessible_at_every_screen_size() {
                 assert_eq!(browser.accessibility_violations().await, [""; 0], "{scheme} {width}");
             }
         }
-        let fits = browser.run("return document.documentElement.scrollWidth <= window.innerWidth").await;
-        assert_eq!(fits, true, "no horizontal overflow at width {width}");
-        let clipped = "return [...document.querySelectorAll('.scroll')].filter((table) => table.scrollWidth > table.clientWidth).length";
-        assert_eq!(browser.run(clipped).await, 0, "no table is cut off at width {width}");
+        browser.assert_nothing_overflows().await;
     }
     browser.click("button[aria-label='Drain fra-1…']").await;
     browser.until_text("#order-will", "until they end").await;
-    browser.screenshot("proxy-order-dark-400").await;
+    browser.screenshot("proxy-order-dark-390").await;
     assert_eq!(browser.accessibility_violations().await, [""; 0], "the dialog");
     browser.click("#order-cancel").await;
 

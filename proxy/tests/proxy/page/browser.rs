@@ -17,6 +17,12 @@ use crate::support::{
     require,
 };
 
+/// Selects a control that is disabled.
+const DISABLED: &str = ":disabled, [aria-disabled=true]";
+
+/// The widths of a laptop and of a phone, in CSS pixels.
+pub(crate) const WIDTHS: [u32; 2] = [1280, 390];
+
 /// A browser with one window.
 pub(crate) struct Browser {
     pub(crate) client: Client,
@@ -88,6 +94,22 @@ impl Browser {
         self.devtools("Emulation.setDeviceMetricsOverride", size).await;
     }
 
+    /// Loads the page again in a window of the given width.
+    pub(crate) async fn reload_at(&self, width: u32) {
+        self.set_viewport(width, 844).await;
+        self.client.refresh().await.unwrap();
+    }
+
+    /// Loads the page again without JavaScript.
+    pub(crate) async fn disable_scripts(&self) {
+        self.devtools("Emulation.setScriptExecutionDisabled", json!({"value": true})).await;
+        self.client.refresh().await.unwrap();
+    }
+
+    pub(crate) async fn set_time_zone(&self, name: &str) {
+        self.devtools("Emulation.setTimezoneOverride", json!({"timezoneId": name})).await;
+    }
+
     /// Emulates the system's preference for a light or dark colour scheme.
     pub(crate) async fn set_color_scheme(&self, scheme: &str) {
         let features = json!({"features": [{"name": "prefers-color-scheme", "value": scheme}]});
@@ -114,10 +136,24 @@ impl Browser {
     /// Waits until an element exists, is visible and is enabled, and then clicks it.
     pub(crate) async fn click(&self, selector: &str) {
         let script = format!(
-            "const one = document.querySelector(`{selector}`); return !!one?.checkVisibility() && !one.disabled"
+            "const one = document.querySelector(`{selector}`); \
+             return !!one?.checkVisibility() && !one.matches('{DISABLED}')"
         );
         self.until(&format!("{selector} can be clicked"), &script).await;
         self.element(selector).await.click().await.unwrap();
+    }
+
+    pub(crate) async fn is_enabled(&self, selector: &str) -> bool {
+        self.run(&format!("return document.querySelector(`{selector}`).matches('{DISABLED}')")).await == false
+    }
+
+    /// Returns whether the reader sees an element without scrolling.
+    pub(crate) async fn is_in_view(&self, selector: &str) -> bool {
+        let script = format!(
+            "const one = document.querySelector(`{selector}`), box = one.getBoundingClientRect(); \
+             return one.contains(document.elementFromPoint(box.x + box.width / 2, box.y + box.height / 2))"
+        );
+        self.run(&script).await == true
     }
 
     pub(crate) async fn text(&self, selector: &str) -> String {
@@ -149,6 +185,29 @@ impl Browser {
             json!(part)
         );
         self.until(&format!("{selector} contains {part:?}"), &script).await;
+    }
+
+    /// Waits until the visible elements that match a selector have exactly these texts.
+    pub(crate) async fn until_texts(&self, selector: &str, texts: &[&str]) {
+        let script = format!(
+            "const all = [...document.querySelectorAll(`{selector}`)].filter((it) => it.checkVisibility()); \
+             return JSON.stringify(all.map((it) => it.innerText)) === JSON.stringify({})",
+            json!(texts)
+        );
+        self.until(&format!("{selector} shows {texts:?}"), &script).await;
+    }
+
+    /// Asserts that neither the page nor a table or a dialog has to be scrolled sideways.
+    pub(crate) async fn assert_nothing_overflows(&self) {
+        let script = "return [...document.querySelectorAll('html, .scroll, dialog')] \
+             .filter((it) => it.scrollWidth > it.clientWidth).map((it) => `${it.cloneNode().outerHTML} at ${innerWidth} px`)";
+        assert_eq!(self.run(script).await, json!([]));
+    }
+
+    /// Asserts that no text or label contains U+202E, which mirrors what follows it.
+    pub(crate) async fn assert_no_direction_override(&self) {
+        let html = self.run("return document.documentElement.outerHTML").await;
+        assert!(!html.as_str().unwrap().contains('\u{202e}'), "{html}");
     }
 
     /// Returns descriptions of all accessibility violations that axe-core finds.

@@ -57,14 +57,14 @@ async fn operator_sees_shard_failure_finds_room_and_drains_shard() {
     assert!(there > 1 && connected > 1, "rooms are spread by hash: {placements:?}");
     browser.click("button[aria-label='Drain a…']").await;
     browser
-        .until_text("#order-will", &format!("{there} rooms with {connected} tunnels stay there until they end"))
+        .until_text("#order-will", &format!("{there} rooms with {connected} participants stay there until they end"))
         .await;
     browser.click("#order-go").await;
     browser.until_text("#order-refused", "need a token").await;
     assert_eq!(proxy.shard("a").await["state"], "ready");
     browser.type_into("#order-token", "guess").await;
     browser.click("#order-go").await;
-    browser.until_text("#order-refused", "wrong token").await;
+    browser.until_text("#order-refused", "Wrong token").await;
     assert_eq!(proxy.shard("a").await["state"], "ready");
 
     // With the token, shard `a` is drained and its tunnels stay open.
@@ -93,7 +93,7 @@ async fn operator_sees_shard_failure_finds_room_and_drains_shard() {
     assert_eq!(browser.run(focus).await, json!("Ready a…"), "focus returns to the button");
     let keys = browser.client.active_element().await.unwrap();
     keys.send_keys(&String::from(char::from(Key::Enter))).await.unwrap();
-    browser.until("the confirm button is enabled", "return !document.querySelector('#order-go').disabled").await;
+    browser.until_text("#order-will", "The override for a (draining) is cleared").await;
     let cancel = browser.client.active_element().await.unwrap();
     cancel.send_keys(&String::from(char::from(Key::Tab))).await.unwrap();
     assert_eq!(browser.run(focus).await, json!("order-go"));
@@ -152,7 +152,7 @@ async fn assert_refused_change_cannot_be_confirmed(browser: &Browser) {
 
     browser.click("button[aria-label='Evacuate a…']").await;
     browser.until_text("#order-will", "This will be refused").await;
-    assert_eq!(browser.run("return document.querySelector('#order-go').disabled").await, json!(true));
+    assert!(!browser.is_enabled("#order-go").await);
     browser.click("#order-cancel").await;
 }
 

@@ -5,7 +5,7 @@ use common::status_page::{PROXY, Page};
 use serde_json::{Value, json};
 use tokio::net::TcpListener;
 
-use super::browser::Browser;
+use super::browser::{Browser, WIDTHS};
 
 /// Returns a shard's row as an older process sends it, without `check`.
 fn shard(name: &str, rooms: u32) -> Value {
@@ -51,7 +51,7 @@ async fn page_lists_checks_and_steps_with_failing_shards_first() {
         let mut row = shard(name, 0);
         row["check"] = json!({
             "websocket": true, "jicofo": null, "bridges": 2, "login": "<b>jwt</b>", "media": "untried", "module": false,
-            "jitsi": "1.0.9268",
+            "jitsi": "9268", "jitsi_supported": true,
             "joining": [
                 {"step": "tls", "state": null, "attempts": 0, "failures": 0},
                 {"step": "page", "state": "ok", "attempts": 41, "failures": 1},
@@ -68,12 +68,11 @@ async fn page_lists_checks_and_steps_with_failing_shards_first() {
     assert_eq!(texts(&browser, "#check-rows th").await, json!(["b", "a"]));
     assert_eq!(
         texts(&browser, "#check-rows tr:first-child [data-heading]").await,
-        json!(["OK", "not checked", "2", "<b>jwt</b>", "unconfirmed", "not connected", "1.0.9268"])
+        json!(["OK", "not checked", "2", "<b>jwt</b>", "unconfirmed", "not connected", "9268 (supported)"])
     );
     assert_eq!(
         texts(&browser, "#check-rows tr:first-child .out-of-sight").await,
         json!([
-            "TLS: not checked",
             "Page: OK, 1 of 41 attempts failed",
             "WebSocket: OK, 0 of 40 attempts failed",
             "Login: failing, 39 of 40 attempts failed",
@@ -94,6 +93,11 @@ async fn room_figures_show_only_what_the_replica_knows() {
         texts(&browser, "#room-rows td:nth-child(3)").await,
         json!(["at least 2", "unknown", "unknown", "unknown", "unknown"])
     );
+    for width in WIDTHS {
+        browser.reload_at(width).await;
+        browser.until_texts("#f-people, #shard-rows .participants", &["unknown"; 3]).await;
+    }
+
     let line = browser.run("return document.querySelector('.trend path:last-child').getAttribute('d')").await;
     assert_eq!(line, "M0.0,20.0 60.0,20.0 120.0,20.0", "a constant 0 is drawn at the bottom");
     browser.close().await;

@@ -45,7 +45,7 @@ pub(crate) async fn measure(browser: &Browser, room: Option<&str>) -> PageTiming
              requestAnimationFrame(frame)",
         )
         .await;
-    let shown = browser.run("return document.querySelector('#room-rows span').title").await;
+    let shown = browser.run("return document.querySelector('#room-rows bdi').title").await;
     let room = room.map_or(shown, Value::from);
     let write = "document.querySelector('#find').value = what; document.querySelector('#find').dispatchEvent(new Event('input'))";
     let search = until_shown(browser, write, &room, "#rooms-count", "1 room found").await;

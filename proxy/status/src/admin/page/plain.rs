@@ -2,6 +2,7 @@
 
 use std::fmt::Write;
 
+use common::text::printable;
 use proxy_api::status::{Diagnosis, FindingView};
 
 use super::view::PageView;
@@ -22,8 +23,9 @@ pub(super) fn tables(view: &PageView) -> String {
 
     let _ = write!(
         html,
-        "<p>Rooms: {} (limit {}). {}</p><section class=\"card\"><table><thead><tr><th>Shard</th><th>State</th>\
-         <th class=\"n\">Rooms</th><th class=\"n\">Tunnels</th></tr></thead><tbody>",
+        "<p>Participants: {}. Rooms: {} (limit {}). {}</p><section class=\"card\"><table><thead><tr><th>Shard</th><th>State</th>\
+         <th class=\"n\">Rooms</th><th class=\"n\">Participants</th></tr></thead><tbody>",
+        known(view.own.participants),
         view.shards.iter().map(|shard| shard.rooms).sum::<u32>(),
         view.own.max_rooms,
         escape(view.own.not_ready.as_deref().unwrap_or("This proxy is ready.")),
@@ -39,7 +41,7 @@ pub(super) fn tables(view: &PageView) -> String {
             escape(&shard.why),
             shard.state.as_str(),
             shard.rooms,
-            shard.people,
+            known(shard.check.participants),
         );
     }
     html.push_str("</tbody></table></section>");
@@ -117,15 +119,22 @@ fn findings(diagnosis: &Diagnosis) -> String {
     let item = |finding: &FindingView| {
         let FindingView { severity, subjects, cause, cure, replicas, link, .. } = finding;
         let source = if replicas.is_empty() { String::new() } else { format!(" Reported by {}.", list(replicas)) };
-        let text = escape(&format!("{} {}: {cause}. {cure}{source}", severity.as_str(), list(subjects)));
-        format!("<li>{text} <a href=\"{}\">Explanation</a></li>", escape(link))
+        let [subjects, text, link] = [&list(subjects), &format!("{cause}. {cure}{source}"), link].map(|it| escape(it));
+        let about = if subjects.is_empty() { subjects } else { format!(" <bdi>{subjects}</bdi>") };
+        format!("<li>{}{about}: {text} <a href=\"{link}\">Explanation</a></li>", severity.as_str())
     };
 
     let items: String = diagnosis.findings().iter().chain(&diagnosis.notes).map(item).collect();
-    format!("<h2>{}</h2><ul>{items}</ul>", diagnosis.summary)
+    format!("<h2>{}</h2><ul>{items}</ul>", escape(&diagnosis.summary))
 }
 
+fn known(count: Option<u64>) -> String {
+    count.map_or_else(|| "unknown".into(), |count| count.to_string())
+}
+
+/// Escapes markup, and the characters with which text could hide or mirror what follows it.
 fn escape(text: &str) -> String {
+    let text = text.lines().map(printable).collect::<Vec<_>>().join("\n");
     text.replace('&', "&amp;").replace('<', "&lt;").replace('>', "&gt;").replace('"', "&quot;")
 }
 
@@ -136,5 +145,6 @@ mod tests {
     #[test]
     fn untrusted_text_is_escaped() {
         assert_eq!(escape("<script>\"a\" & b"), "&lt;script&gt;&quot;a&quot; &amp; b");
+        assert_eq!(escape("a\u{202e}b\nc"), "a%E2%80%AEb\nc");
     }
 }

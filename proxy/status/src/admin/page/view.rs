@@ -45,7 +45,8 @@ pub(super) struct ProcessStatus {
     pub(super) not_ready: Option<String>,
     pub(super) rooms: usize,
     pub(super) max_rooms: usize,
-    participants: Option<u64>,
+    /// Participants on all replicas; `null` if unknown.
+    pub(super) participants: Option<u64>,
     /// Whether write requests need a token.
     needs_token: bool,
     /// Whether `admin.room_names` is enabled.
@@ -79,7 +80,7 @@ pub(super) struct ShardRow {
     queued: i64,
     since_ms: u64,
     last_check: Option<LastCheck>,
-    check: CheckView,
+    pub(super) check: CheckView,
     /// Bytes per second relayed by this replica's tunnels, summed over both directions.
     pub(super) traffic: f64,
     pub(super) rooms: u32,
@@ -115,12 +116,12 @@ pub(super) struct LinkRow {
 }
 
 impl PageView {
-    /// Captures the current state from counters, the shard set and the cluster view. The cost does not depend on the
-    /// number of rooms or tunnels.
+    /// Captures the current state from counters, the shard set and the cluster view. Only the count of the
+    /// participants visits the rooms that are in use.
     pub(super) fn new(state: &AdminState, diagnosis: Diagnosis) -> Self {
         let view = state.routing.cluster.as_ref().map(proxy_routing::replicas::ClusterHandle::view);
         let shards = state.routing.router.shards();
-        let participants = state.participants();
+        let participants = state.routing.participants();
         let row = |shard: &router_core::shard_set::Shard| {
             let counters = state.routing.metrics.shard(shard.id);
             let recent = counters.recent_status();
@@ -157,7 +158,7 @@ impl PageView {
                 not_ready: state.readiness.check().err(),
                 rooms: state.routing.router.len(),
                 max_rooms: state.routing.router.limits().1,
-                participants: participants.total,
+                participants: participants.total(),
                 needs_token: state.token.load().is_some(),
                 room_names: state.room_names.load(Ordering::Relaxed),
                 expects_shards: state.expects_shards.load(Ordering::Relaxed),
