@@ -1,4 +1,4 @@
-//! Decodes text files, and normalises their lines.
+//! Decodes text files, normalises their lines, and makes untrusted text safe to print.
 
 use std::{borrow::Cow, io};
 
@@ -71,9 +71,34 @@ pub fn is_markdown_fence(line: &str) -> bool {
     line.starts_with("```") || line.starts_with("~~~")
 }
 
+/// Percent-encodes the characters with which text could control a terminal, start a line, or reverse its surroundings
+/// (Unicode's `Bidi_Control`). An encoded room name still names the same room.
+#[must_use]
+pub fn printable(text: &str) -> String {
+    let mut printable = String::with_capacity(text.len());
+
+    for c in text.chars() {
+        let is_layout =
+            matches!(c, '\u{61c}' | '\u{200e}' | '\u{200f}' | '\u{2028}'..='\u{202e}' | '\u{2066}'..='\u{2069}');
+        if c.is_control() || is_layout {
+            printable.extend(c.encode_utf8(&mut [0; 4]).bytes().map(|byte| format!("%{byte:02X}")));
+        } else {
+            printable.push(c);
+        }
+    }
+    printable
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn only_control_and_bidirectional_characters_are_encoded() {
+        assert_eq!(printable("abc\u{202e}fed\u{2067}\u{61c}"), "abc%E2%80%AEfed%E2%81%A7%D8%9C");
+        assert_eq!(printable("\x1b[2J\u{9b}\r\n"), "%1B[2J%C2%9B%0D%0A");
+        assert_eq!(printable("café 100% שלום 会议"), "café 100% שלום 会议");
+    }
 
     #[test]
     fn plain_lines_keep_their_numbers() {

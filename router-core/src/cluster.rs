@@ -199,6 +199,8 @@ pub enum ClusterEvent {
     },
     /// This replica placed a room.
     Decided {
+        /// The room.
+        key: RoomKey,
         /// The chosen shard and the kind of placement.
         decision: Decision,
         /// The preference that could not be satisfied, if any.
@@ -217,6 +219,15 @@ pub enum ClusterEvent {
         key: RoomKey,
         /// The winning shard.
         shard: ShardId,
+    },
+    /// This replica resolved a conflict, and thereby moved a room or some of its participants.
+    Reunited {
+        /// The room.
+        key: RoomKey,
+        /// A shard that loses the room.
+        from: ShardId,
+        /// The winning shard.
+        to: ShardId,
     },
     /// A replica joined or rejoined the cluster.
     MemberUp(Node),

@@ -16,6 +16,9 @@ responses! {
         pub weight: Severity,
         /// The shard that the event concerns, if any.
         pub shard: Option<String>,
+        /// The key of the room that the event concerns, if it is about a single room.
+        #[serde(skip_serializing_if = "Option::is_none")]
+        pub room: Option<String>,
         pub text: String,
     }
 }

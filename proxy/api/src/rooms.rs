@@ -8,6 +8,8 @@ responses! {
         pub rooms: Vec<R>,
         /// Number of rooms that match `shard` and `search`, across all pages.
         pub total: usize,
+        /// Number of matching rooms before this page; `null` if the page was found without counting them.
+        pub offset: Option<usize>,
         /// Value of `after` for the next page; `null` on the last page.
         pub next: Option<String>,
     }
@@ -57,6 +59,12 @@ responses! {
         pub name: String,
         /// `null` if the room has not been placed or the pin has expired.
         pub pin: Option<RoomView>,
+        /// The room's participants on all replicas that have responded.
+        pub participants: Option<u64>,
+        /// Number of replicas whose participants are missing from that sum.
+        pub silent_replicas: Option<usize>,
+        /// The room's latest moves, oldest first. They outlast its pin.
+        pub moves: Option<Vec<MoveView>>,
         /// Shard that would receive the room's next request; `null` if no shard is eligible.
         pub goes_to: Option<String>,
         pub why: String,
@@ -66,6 +74,16 @@ responses! {
         pub owner: Option<Owner>,
         /// Candidate shards in placement order, as if the room were new.
         pub candidates: Vec<CandidateView>,
+    }
+
+    pub struct MoveView {
+        pub at_ms: u64,
+        pub from: String,
+        pub to: String,
+        /// The value of the label `cause` in the metrics.
+        pub cause: String,
+        /// The cause as a phrase.
+        pub why: String,
     }
 
     pub struct Owner {

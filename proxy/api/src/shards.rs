@@ -54,6 +54,8 @@ responses! {
         pub save_error: Option<String>,
         /// The rooms across all replicas.
         pub rooms: Option<u64>,
+        /// The [participants](../concepts.md#participants-and-meetings) across all replicas, or `null` if unknown.
+        pub participants: Option<u64>,
         /// The WebSockets of this replica, and across all replicas.
         pub tunnels: Option<u64>,
         pub tunnels_in_cluster: Option<u64>,
@@ -110,6 +112,6 @@ pub enum MeetingCheck {
 /// The request body of `PUT /v1/shards/NAME/weight`.
 #[derive(Deserialize, Serialize)]
 #[serde(deny_unknown_fields)]
-pub struct WeightBody {
-    pub weight: u16,
+pub struct WeightBody<W = u16> {
+    pub weight: W,
 }

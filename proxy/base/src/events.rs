@@ -13,7 +13,10 @@ use parking_lot::{Mutex, MutexGuard};
 pub use proxy_api::events::{Category, Event, Severity};
 use router_core::{
     registry::ShardEvent,
+    room::RoomKey,
     shard::{ShardName, ShardState},
+    shard_set::{Fitness, Shard, ShardSet},
+    time::Timestamp,
 };
 
 use crate::clock::Clock;
@@ -23,6 +26,8 @@ const MAX_EVENTS: usize = 256;
 /// Maximum number of (source, destination) shard pairs whose room moves are counted separately. Moves between any
 /// further pairs share one counter.
 const MAX_PAIRS: usize = 64;
+/// Maximum number of rooms that a summary of moves names.
+const MAX_NAMED_ROOMS: usize = 5;
 /// Maximum length of an event's text in characters. The text can include untrusted reasons from shard agents.
 const MAX_TEXT_CHARS: usize = 300;
 
@@ -43,11 +48,19 @@ struct Ring {
 /// Counts accumulated since the last flush.
 #[derive(Default)]
 struct PendingCounts {
-    /// Number of moved rooms by the description of their source, destination and cause.
-    moves: BTreeMap<String, u64>,
+    /// The moved rooms by the description of their source, destination and cause.
+    moves: BTreeMap<String, MovedRooms>,
     contested: u64,
     settled: u64,
     healed_tunnels: u64,
+}
+
+#[derive(Default)]
+struct MovedRooms {
+    count: u64,
+    first: Vec<RoomKey>,
+    /// Time of the latest move.
+    at: Timestamp,
 }
 
 impl Events {
@@ -63,24 +76,37 @@ impl Events {
         self.ring().push(at_ms, category, severity, shard.map(ShardName::to_string), text.into());
     }
 
-    /// Records an event for each shard change.
-    pub fn shards(&self, events: &[ShardEvent]) {
+    /// Records an operator's change to a room.
+    pub fn room_changed(&self, room: RoomKey, shard: &ShardName, text: String) {
+        let at_ms = self.clock.now().0;
+        let mut ring = self.ring();
+        ring.push(at_ms, Category::Order, Severity::Info, Some(shard.to_string()), text).room = Some(room.to_string());
+    }
+
+    /// Records an event for each shard change. `shards` is the state after the changes.
+    pub fn shards(&self, events: &[ShardEvent], shards: &ShardSet) {
         for event in events {
-            let (severity, shard, text) = describe(event);
+            let (severity, shard, text) = describe(event, shards);
             self.record(Category::Shard, severity, Some(shard), text);
         }
     }
 
     /// Counts a room that moved.
-    pub fn moved(&self, from: &str, to: &str, cause: &str) {
+    pub fn moved(&self, room: RoomKey, at: Timestamp, from: &str, to: &str, cause: &str) {
+        let mut route = format!("from {from} to {to} ({cause})");
         let mut ring = self.ring();
         let moves = &mut ring.pending.moves;
 
-        let mut route = format!("from {from} to {to} ({cause})");
         if moves.len() >= MAX_PAIRS && !moves.contains_key(&route) {
             route = "from several shards to others".into();
         }
-        *moves.entry(route).or_default() += 1;
+
+        let moved = moves.entry(route).or_default();
+        moved.count += 1;
+        moved.at = moved.at.max(at);
+        if moved.first.len() < MAX_NAMED_ROOMS {
+            moved.first.push(room);
+        }
     }
 
     /// Counts a room that was found on two shards.
@@ -104,8 +130,11 @@ impl Events {
         let mut ring = self.ring();
         let pending = std::mem::take(&mut ring.pending);
 
-        for (route, n) in pending.moves {
-            ring.push(at_ms, Category::Move, Severity::Warn, None, format!("{} moved {route}", rooms(n)));
+        for (route, moved) in pending.moves {
+            let event = ring.push(moved.at.0.min(at_ms), Category::Move, Severity::Warn, None, moved.describe(&route));
+            if let [room] = moved.first[..] {
+                event.room = Some(room.to_string());
+            }
         }
 
         if pending.contested > 0 {
@@ -137,7 +166,14 @@ impl Events {
 }
 
 impl Ring {
-    fn push(&mut self, at_ms: u64, category: Category, severity: Severity, shard: Option<String>, text: String) {
+    fn push(
+        &mut self,
+        at_ms: u64,
+        category: Category,
+        severity: Severity,
+        shard: Option<String>,
+        text: String,
+    ) -> &mut Event {
         self.last = at_ms.max(self.last + 1);
         if self.events.len() == MAX_EVENTS {
             self.events.pop_front();
@@ -147,22 +183,47 @@ impl Ring {
             Some((end, _)) => format!("{}…", &text[..end]),
             None => text,
         };
-        self.events.push_back(Event { id: self.last, at_ms, about: category, weight: severity, shard, text });
+        let event = Event { id: self.last, at_ms, about: category, weight: severity, shard, room: None, text };
+        self.events.push_back_mut(event)
     }
+}
+
+impl MovedRooms {
+    fn describe(&self, route: &str) -> String {
+        let keys = self.first.iter().copied().map(short_key).collect::<Vec<_>>().join(", ");
+
+        match (self.count, self.count - self.first.len() as u64) {
+            (1, _) => format!("room {keys} moved {route}"),
+            (count, 0) => format!("{count} rooms moved {route}: {keys}"),
+            (count, more) => format!("{count} rooms moved {route}: {keys} and {more} more"),
+        }
+    }
+}
+
+/// Returns a prefix of the key that is long enough to distinguish rooms and to search for one.
+#[must_use]
+pub fn short_key(key: RoomKey) -> String {
+    format!("{:08x}", key.0 >> 96)
 }
 
 fn rooms(n: u64) -> String {
     if n == 1 { "1 room".into() } else { format!("{n} rooms") }
 }
 
-fn describe(event: &ShardEvent) -> (Severity, &ShardName, String) {
+/// Returns whether no check objects to the shard. A shard can be ready without that, for example until the other
+/// replicas have noticed its failure.
+fn is_healthy(shard: &Shard) -> bool {
+    shard.check_problem.is_none() && shard.fitness == Fitness::Fit
+}
+
+fn describe<'a>(event: &'a ShardEvent, shards: &ShardSet) -> (Severity, &'a ShardName, String) {
     match event {
         ShardEvent::Added(shard) => (Severity::Info, shard, format!("{shard} was added")),
         ShardEvent::Gone(shard) => (Severity::Bad, shard, format!("{shard} was removed")),
         ShardEvent::Changed { shard, from, to, why } => {
             let severity = match to {
-                ShardState::Ready => Severity::Good,
-                ShardState::Draining => Severity::Warn,
+                ShardState::Ready if shards.by_name(shard.as_str()).is_some_and(is_healthy) => Severity::Good,
+                ShardState::Ready | ShardState::Draining => Severity::Warn,
                 ShardState::Down => Severity::Bad,
             };
             (severity, shard, format!("{shard} changed from {} to {}: {why}", from.as_str(), to.as_str()))
@@ -179,8 +240,6 @@ fn describe(event: &ShardEvent) -> (Severity, &ShardName, String) {
 
 #[cfg(test)]
 mod tests {
-    use router_core::time::Timestamp;
-
     use super::*;
 
     fn events() -> Events {
@@ -215,20 +274,23 @@ mod tests {
     #[test]
     fn moves_are_summarised_per_shard_pair() {
         let events = events();
-        (0..1_000).for_each(|_| events.moved("a", "b", "down"));
-        events.moved("a", "c", "down");
+        let moved = |room: u128, from, to: &str| events.moved(RoomKey(room << 96), Timestamp(900), from, to, "down");
+        (0..1_000).for_each(|room| moved(room, "a", "b"));
+        moved(0xc, "a", "c");
         assert_eq!(texts(&events), [""; 0]);
+
         events.flush();
         events.flush();
-        assert_eq!(texts(&events), ["1000 rooms moved from a to b (down)", "1 room moved from a to c (down)"]);
+        let many = "1000 rooms moved from a to b (down): 00000000, 00000001, 00000002, 00000003, 00000004 and 995 more";
+        assert_eq!(texts(&events), [many, "room 0000000c moved from a to c (down)"]);
+        let subjects: Vec<_> = events.after(0).into_iter().map(|event| (event.at_ms, event.room)).collect();
+        assert_eq!(subjects, [(900, None), (900, Some(RoomKey(0xc << 96).to_string()))]);
+
         let last = events.after(0)[1].id;
-        for n in 0..1_000 {
-            events.moved("x", &n.to_string(), "down");
-        }
+        (0..1_000).for_each(|room| moved(room, "x", &room.to_string()));
         events.flush();
         assert_eq!(events.after(last).len(), MAX_PAIRS + 1);
-        assert_eq!(texts(&events).last().map(String::as_str), Some("1 room moved from x to 9 (down)"));
-        assert!(texts(&events).iter().any(|text| text == "936 rooms moved from several shards to others"));
+        assert!(texts(&events).iter().any(|text| text.starts_with("936 rooms moved from several shards to others")));
     }
 
     #[test]

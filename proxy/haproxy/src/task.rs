@@ -351,7 +351,7 @@ impl Task {
                 cluster.changed(key).await;
             }
 
-            self.parts.moves.record(Some(key), from, to, Cause::Haproxy);
+            self.parts.moves.complete(key, from, to, Cause::Haproxy);
         }
     }
 

@@ -94,7 +94,7 @@ pub fn routing(shards: &[&str]) -> Routing {
     let (metrics, events, tunnels) = (Arc::new(Metrics::default()), Events::new(clock), Arc::default());
 
     Routing {
-        moves: Moves::new(&router, &metrics, &events, &tunnels),
+        moves: Moves::new(&router, &metrics, &events, &tunnels, clock),
         router,
         hasher: KeyHasher::default(),
         path_tenant: None.into(),

@@ -3,6 +3,7 @@
 //! The hot path holds metric handles and never looks up a label. Values that the router already tracks (pins, table
 //! size, shard states) are read from it at scrape time instead of being counted twice.
 
+mod health;
 mod joining;
 mod labels;
 mod missed;
@@ -18,18 +19,21 @@ use common::metrics::{
 use parking_lot::Mutex;
 use router_core::{
     registry::{ByKind, ProbeKind},
-    router::{Decision, PinEffect, Router},
+    router::Router,
     shard::ShardId,
     shard_set::ShardSet,
     time::Timestamp,
 };
 
 pub use self::{
+    health::{CheckStatus, Health, Outages},
     joining::JoinRecorder,
-    labels::{CloseReason, Direction, JoinOutcome, RequestOutcome, TunnelOutcome},
+    labels::{CloseReason, Direction, JoinOutcome, RequestKind, RequestOutcome, TunnelOutcome},
     shard::{CheckFailure, RecentStatus, ShardMetrics},
 };
 use self::{missed::MissedPreferences, shard::Shards};
+use crate::moves::Cause;
+use crate::participants::ByShard;
 
 /// Histogram buckets for health checks, from 250 µs to 10 s, which exceeds any reasonable health check timeout.
 const PROBE_BUCKETS: [f64; 9] = [0.00025, 0.001, 0.0025, 0.01, 0.05, 0.25, 1.0, 2.5, 10.0];
@@ -43,6 +47,8 @@ common::metrics! {
         pub pins_expired: IntCounter = "roompin_pins_expired_total",
         /// New rooms refused because rooms.max_pins was reached.
         pub(crate) table_refusals: IntCounter = "roompin_table_refusals_total",
+        /// Meetings that have started. Only one replica counts each meeting, and a move starts no new one.
+        pub(crate) meetings: IntCounter = "roompin_meetings_total",
         /// Pins in the table.
         table_entries: IntGauge = "roompin_table_entries",
         /// Maximum number of pins in the table (rooms.max_pins).
@@ -111,6 +117,11 @@ impl Metrics {
         self.shards.get(id)
     }
 
+    /// Returns the outages and the latest health checks of all shards.
+    pub fn health(&self) -> Health {
+        self.shards.health()
+    }
+
     /// Creates series for new shards, and deletes those of removed shards once their last tunnel has closed.
     ///
     /// Call this after every change that [`Router::handle`] reports. Each scrape also calls it.
@@ -118,19 +129,20 @@ impl Metrics {
         self.shards.sync(set);
     }
 
-    /// Counts a placement decision made by this replica.
-    pub fn decided(&self, decision: Decision) {
-        match decision.outcome {
-            PinEffect::Found => {}
-            PinEffect::Made => self.shard(decision.shard).pins_made.inc(),
-            PinEffect::Moved { from } => self.pin_moved(from, decision.shard),
-        }
+    /// Counts a new room that this replica has placed.
+    pub fn pin_made(&self, shard: ShardId) {
+        self.shard(shard).pins_made.inc();
     }
 
-    /// Counts a room that moved.
-    pub(crate) fn pin_moved(&self, from: ShardId, to: ShardId) {
+    /// Counts a room that this replica has moved.
+    pub(crate) fn pin_moved(&self, from: ShardId, to: ShardId, cause: Cause) {
         self.shard(from).pins_moved_away.inc();
-        self.shard(to).pins_moved_here.inc();
+        self.shard(to).pins_moved_here.inc(cause);
+    }
+
+    /// Records this replica's participants, who have been connected for `elapsed` since the last call.
+    pub(crate) fn record_participants(&self, participants: &ByShard, elapsed: Duration) {
+        self.shards.record_participants(participants, elapsed);
     }
 
     /// Counts a health check and records its duration.
@@ -170,7 +182,7 @@ impl Metrics {
     /// Updates the metrics whose values are read from the router.
     pub fn sample(&self, router: &Router) {
         self.sync_shards(&router.shards());
-        self.shards.count_pins(router);
+        self.shards.sample(router);
         self.table_entries.set(as_gauge(router.len()));
         self.table_limit.set(as_gauge(router.limits().1));
     }

@@ -1,43 +1,29 @@
 //! Records that a room has moved, whichever component has moved it.
+//!
+//! The replica that decides a move counts and logs it. All replicas keep it in their history, and show it as an event.
 
-use std::sync::Arc;
+mod cause;
+mod history;
 
-use proxy_base::events::Events;
+use std::{sync::Arc, time::Duration};
+
+use parking_lot::Mutex;
+use proxy_base::{carry::Carry, clock::Clock, events::Events};
 use router_core::{
     preference::Missed,
     room::RoomKey,
     router::{Decision, PinEffect, Router},
-    shard::{ShardId, ShardName, ShardState},
+    shard::{ShardId, ShardName},
+    time::Timestamp,
 };
 
+use self::history::History;
+pub(crate) use self::history::Serial;
+pub use self::{cause::Cause, history::Move};
 use crate::{metrics::Metrics, tunnel_registry::Tunnels};
 
-/// The reason for a move.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Cause {
-    ShardDown,
-    /// The room has not waited until its shard is down, as after a loss of media.
-    ShardFailing,
-    /// The request that had just placed the room could not connect to its shard.
-    Unreachable,
-    Unpinned,
-    Operator,
-    Haproxy,
-}
-
-impl Cause {
-    /// Returns the text for the log and the events.
-    fn as_str(self) -> &'static str {
-        match self {
-            Self::ShardDown => "the shard is down or removed",
-            Self::ShardFailing => "the shard fails a check",
-            Self::Unreachable => "the shard could not be reached",
-            Self::Unpinned => "evacuated or unpinned",
-            Self::Operator => "pinned by an operator",
-            Self::Haproxy => "placed there by HAProxy",
-        }
-    }
-}
+/// Age up to which another replica's move becomes an event. A starting replica also receives much older ones.
+const EVENT_TTL: Duration = Duration::from_mins(1);
 
 /// Records moves and placements. Clones share all state.
 #[derive(Clone)]
@@ -46,40 +32,61 @@ pub struct Moves {
     metrics: Arc<Metrics>,
     events: Events,
     tunnels: Arc<Tunnels>,
+    clock: Clock,
+    history: Arc<Mutex<History>>,
 }
 
 impl Moves {
-    pub fn new(router: &Arc<Router>, metrics: &Arc<Metrics>, events: &Events, tunnels: &Arc<Tunnels>) -> Self {
+    pub fn new(
+        router: &Arc<Router>,
+        metrics: &Arc<Metrics>,
+        events: &Events,
+        tunnels: &Arc<Tunnels>,
+        clock: Clock,
+    ) -> Self {
         Self {
             router: Arc::clone(router),
             metrics: Arc::clone(metrics),
             events: events.clone(),
             tunnels: Arc::clone(tunnels),
+            clock,
+            history: Arc::default(),
         }
     }
 
-    /// Records a move in the counters, the events and the log, and closes the room's tunnels to other shards. Returns
-    /// their number. Call this after the pin has changed, so that reconnecting clients find the new pin.
-    ///
-    /// `room` is `None` for a decision of the cluster, which names no room and has the tunnels closed itself.
-    pub fn record(&self, room: Option<RoomKey>, from: ShardId, to: ShardId, cause: Cause) -> usize {
-        let tunnels_closed = room.map(|room| self.tunnels.close_room(room, Some(to)));
-        self.metrics.pin_moved(from, to);
+    /// Records a move, and closes the room's tunnels to other shards. Returns their number. Call this after the pin has
+    /// changed, so that reconnecting clients find the new pin.
+    pub fn complete(&self, room: RoomKey, from: ShardId, to: ShardId, cause: Cause) -> usize {
+        self.record(room, from, to, cause);
+        self.tunnels.close_room(room, Some(to))
+    }
 
+    /// Records a move that this replica has decided, in the history, the counters, the events and the log.
+    pub(crate) fn record(&self, room: RoomKey, from: ShardId, to: ShardId, cause: Cause) {
         let shards = self.router.shards();
-        let [from, to] = [from, to].map(|id| shards.name(id).map_or("?", ShardName::as_str));
-        let cause = cause.as_str();
-        self.events.moved(from, to, cause);
-        tracing::info!(room = room.map(tracing::field::display), from, to, cause, tunnels_closed, "room moved");
+        let names = [from, to].map(|id| shards.name(id));
 
-        tunnels_closed.unwrap_or_default()
+        if let [Some(from), Some(to)] = names.map(Option::<&ShardName>::cloned) {
+            let epoch = self.router.get(room, self.clock.now()).map_or(0, |(pin, ..)| pin.epoch);
+            let moved = Move { room, epoch, at: self.wall_time(), from, to, cause };
+            if self.history.lock().contains(&moved) {
+                return;
+            }
+
+            self.announce(&moved);
+            self.history.lock().insert(moved);
+        }
+
+        self.metrics.pin_moved(from, to, cause);
+        let [from, to] = names.map(|name| name.map_or("?", ShardName::as_str));
+        tracing::info!(%room, from, to, cause = cause.describe(), "room moved");
     }
 
     /// Records a placement that this replica has decided. `missed` is the preference that it did not satisfy, and
     /// `tried` lists the shards that the request could not reach.
     pub(crate) fn record_decision(
         &self,
-        room: Option<RoomKey>,
+        room: RoomKey,
         decision: Decision,
         missed: Option<&Missed>,
         tried: &[ShardId],
@@ -89,16 +96,68 @@ impl Moves {
             self.metrics.missed.record(missed, shards.name(decision.shard));
         }
 
-        let PinEffect::Moved { from } = decision.outcome else { return self.metrics.decided(decision) };
-        let cause = if tried.contains(&from) {
-            Cause::Unreachable
-        } else if shards.get(from).is_none_or(|shard| shard.state == ShardState::Down) {
-            Cause::ShardDown
-        } else if self.router.fails_check(from) {
-            Cause::ShardFailing
-        } else {
-            Cause::Unpinned
-        };
-        self.record(room, from, decision.shard, cause);
+        match decision.outcome {
+            PinEffect::Found => {}
+            PinEffect::Made => self.metrics.pin_made(decision.shard),
+            PinEffect::Moved { from } if tried.contains(&from) => {
+                self.record(room, from, decision.shard, Cause::Unreachable);
+            }
+            PinEffect::Moved { from } => {
+                let cause = Cause::of_leaving(shards.get(from), self.router.fails_check(from));
+                self.record(room, from, decision.shard, cause);
+            }
+        }
+    }
+
+    /// Adds the moves that another replica or an earlier process has recorded.
+    pub(crate) fn merge(&self, moves: impl IntoIterator<Item = Move>) {
+        let now = self.wall_time();
+
+        for moved in moves {
+            let is_new = self.history.lock().insert(moved.clone());
+            if is_new && moved.is_within(EVENT_TTL, now) {
+                self.announce(&moved);
+            }
+        }
+    }
+
+    /// Returns a room's moves, oldest first.
+    pub fn of(&self, room: RoomKey) -> Vec<Move> {
+        let mut moves: Vec<_> = self.history.lock().of(room, room).cloned().collect();
+        moves.sort_by_key(|moved| (moved.at, moved.epoch));
+        moves
+    }
+
+    /// Returns the rooms from `first` to `last` that have moved, possibly with repetitions.
+    pub fn rooms_between(&self, first: RoomKey, last: RoomKey) -> Vec<RoomKey> {
+        self.history.lock().of(first, last).map(|moved| moved.room).collect()
+    }
+
+    /// Returns up to `limit` of the moves that were added after `serial`, with the serial of the last one.
+    pub(crate) fn after(&self, serial: Serial, limit: usize) -> Option<(Serial, Vec<Move>)> {
+        self.history.lock().after(serial, limit)
+    }
+
+    fn announce(&self, Move { room, at, from, to, cause, .. }: &Move) {
+        self.events.moved(*room, *at, from.as_str(), to.as_str(), cause.describe());
+    }
+
+    fn wall_time(&self) -> Timestamp {
+        self.clock.to_wall()(self.clock.now())
+    }
+}
+
+impl Carry for Moves {
+    const SECTION: &'static str = "moves";
+
+    type Item = Move;
+
+    fn export(&self, _: Clock) -> Vec<Move> {
+        let Self { history, router: _, metrics: _, events: _, tunnels: _, clock: _ } = self;
+        history.lock().after(0, usize::MAX).unwrap_or_default().1
+    }
+
+    fn import(&self, items: Vec<Move>, _: Clock) {
+        self.merge(items);
     }
 }

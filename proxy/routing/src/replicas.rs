@@ -4,10 +4,12 @@
 
 mod carried;
 pub mod challenges;
+mod history;
 pub mod membership;
 pub mod mesh;
 pub mod metrics;
-mod predictions;
+mod participants;
+mod queries;
 pub mod reports;
 pub mod sessions;
 mod statuses;
@@ -40,7 +42,8 @@ use tokio::sync::{mpsc, oneshot, watch};
 use crate::replicas::{
     carried::Predecessor,
     mesh::{LinkOutcome, MeshHandle},
-    predictions::Predictions,
+    participants::PeerParticipants,
+    queries::Queries,
     reports::Reports,
     statuses::Statuses,
 };
@@ -107,6 +110,8 @@ pub struct View {
     pub unreachable: BTreeMap<SocketAddr, LinkOutcome>,
     /// The DNS problem that may have left a running replica out of the peer list.
     pub lookup_problem: Option<String>,
+    /// Whether a member has lately gone without announcing it.
+    pub has_lost_member: bool,
     /// Whether a message was too long to be sent.
     pub has_dropped_oversized: bool,
     /// Number of tunnels per shard, summed over all replicas.
@@ -131,6 +136,7 @@ impl View {
 pub struct ClusterHandle {
     channels: Arc<ArcSwap<TaskChannels>>,
     statuses: Arc<Statuses>,
+    participants: Arc<PeerParticipants>,
     predecessor: Arc<Mutex<Option<Predecessor>>>,
 }
 
@@ -142,7 +148,7 @@ struct TaskChannels {
     linked: Arc<AtomicBool>,
     mesh: Option<Arc<MeshHandle>>,
     reports: Arc<Reports>,
-    predictions: Arc<Predictions>,
+    queries: Arc<Queries>,
 }
 
 impl Default for TaskChannels {
@@ -155,7 +161,7 @@ impl Default for TaskChannels {
             linked: Arc::default(),
             mesh: None,
             reports: Arc::default(),
-            predictions: Arc::default(),
+            queries: Arc::default(),
         }
     }
 }

@@ -456,7 +456,11 @@ impl Routing {
         tried: &[ShardId],
     ) -> PinOutcome {
         let missed = self.router.missed(decision, preference);
-        self.moves.record_decision(Some(key), decision, missed.as_ref(), tried);
+        self.moves.record_decision(key, decision, missed.as_ref(), tried);
+
+        if matches!(decision.outcome, PinEffect::Moved { .. }) {
+            self.tunnels.close_room(key, Some(decision.shard));
+        }
         self.report_decision(key, decision, preference)
     }
 

@@ -12,6 +12,7 @@ mod file;
 mod format;
 #[cfg(any(fuzzing, test, feature = "testing"))]
 pub mod fuzzing;
+pub mod history;
 pub mod logins;
 mod overrides;
 mod scan;
@@ -39,7 +40,10 @@ pub use self::{
     format::{Decoder, Encoder, FormatError, Header, Sealing, VERSION, decode_pins, encode_pins},
     overrides::OverrideStore,
 };
-use crate::metrics::Metrics;
+use crate::{
+    metrics::Metrics,
+    moves::{Moves, Serial},
+};
 
 /// The runbook for failed snapshots tells operators to search the log for this target.
 const LOG_TARGET: &str = "proxy::snapshot";
@@ -177,17 +181,25 @@ pub struct SnapshotWriter {
     path: PathBuf,
     fingerprint: u64,
     router: Arc<Router>,
+    moves: Moves,
     clock: Clock,
     metrics: Arc<Metrics>,
-    /// Serialises writes.
-    writing: Arc<Mutex<()>>,
+    /// Serialises writes. The value identifies the last move that was saved.
+    writing: Arc<Mutex<Serial>>,
 }
 
 impl SnapshotWriter {
     /// Creates a writer. `fingerprint` identifies the [`router_core::room::KeyHasher`] in use.
     #[must_use]
-    pub fn new(path: PathBuf, fingerprint: u64, router: Arc<Router>, clock: Clock, metrics: Arc<Metrics>) -> Arc<Self> {
-        Arc::new(Self { path, fingerprint, router, clock, metrics, writing: Arc::default() })
+    pub fn new(
+        path: PathBuf,
+        fingerprint: u64,
+        router: Arc<Router>,
+        moves: Moves,
+        clock: Clock,
+        metrics: Arc<Metrics>,
+    ) -> Arc<Self> {
+        Arc::new(Self { path, fingerprint, router, moves, clock, metrics, writing: Arc::default() })
     }
 
     /// Writes a snapshot every `interval`, starting after the first interval. The future is cancel-safe: a write in
@@ -222,7 +234,7 @@ impl SnapshotWriter {
         drop(self.writing.lock().await);
     }
 
-    fn write(&self) -> io::Result<Written> {
+    fn write(&self, saved_move: &mut Serial) -> io::Result<Written> {
         // Read the clock here, because it belongs to the tokio runtime and the scan thread runs outside it.
         let now = self.clock.now();
         let to_wall = self.clock.to_wall();
@@ -242,6 +254,7 @@ impl SnapshotWriter {
                 addresses::save(&self.path, &self.router.shards())?;
                 bindings::save(&self.path, self.router.bindings())?;
                 logins::save(&self.path, self.router.logins().shards)?;
+                history::save(&self.path, &self.moves, saved_move)?;
                 Ok(Written { pins, bytes })
             }
             Err(error) => {
@@ -261,8 +274,8 @@ impl SnapshotWriter {
         let this = Arc::clone(self);
         let write = move || {
             // The write holds the lock itself, because it continues even if the awaiting future is dropped.
-            let _guard = guard;
-            this.write()
+            let mut guard = guard;
+            this.write(&mut guard)
         };
         let result = TASKS.file_io("snapshot", write).await.unwrap_or_else(Err);
 

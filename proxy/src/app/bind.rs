@@ -10,9 +10,11 @@ use proxy_http::{metrics::HttpMetrics, tls::Tls, workers};
 use proxy_media::MediaPort;
 use proxy_routing::{
     metrics::Metrics,
+    moves::Moves,
     replicas::mesh::{Mesh, MeshConfig},
     shards::updates,
     snapshot::{self, OverrideStore, SnapshotWriter},
+    tunnel_registry::Tunnels,
 };
 use router_core::{
     pin::DeciderId,
@@ -38,6 +40,8 @@ pub(super) struct Base {
     pub(super) hasher: KeyHasher,
     pub(super) replica: ReplicaId,
     pub(super) router: Arc<Router>,
+    pub(super) tunnels: Arc<Tunnels>,
+    pub(super) moves: Moves,
 }
 
 impl Base {
@@ -63,16 +67,10 @@ impl Base {
         }));
         router.set_rules(Arc::clone(&config.rooms.prefer));
 
-        Ok(Self {
-            clock,
-            metrics,
-            http_metrics,
-            lifecycle_metrics,
-            events: Events::new(clock),
-            hasher,
-            replica,
-            router,
-        })
+        let events = Events::new(clock);
+        let tunnels = Arc::default();
+        let moves = Moves::new(&router, &metrics, &events, &tunnels, clock);
+        Ok(Self { clock, metrics, http_metrics, lifecycle_metrics, events, hasher, replica, router, tunnels, moves })
     }
 
     /// Returns the fingerprint of the room keys. Two processes can share pins only if their fingerprints match.
@@ -171,7 +169,12 @@ impl Bound {
             overrides.restore(base.clock.now()).await;
         }
 
-        let writer = SnapshotWriter::new(path.clone(), room_key, Arc::clone(router), base.clock, Arc::clone(metrics));
+        // Also read in an upgrade, because the old process may be of a release that hands over no history.
+        snapshot::history::restore(path, &base.moves);
+
+        let moves = base.moves.clone();
+        let writer =
+            SnapshotWriter::new(path.clone(), room_key, Arc::clone(router), moves, base.clock, Arc::clone(metrics));
         Ok(Some(Snapshots::new(writer, overrides, settings.interval)))
     }
 }

@@ -15,7 +15,6 @@ use proxy_meetings::{
     shard_module::{Modules, follow_shards},
 };
 use proxy_routing::{
-    moves::Moves,
     replicas::{membership::Membership, sessions::SuspendedSessions},
     routing::{Routing, decider::Decider},
     shards::{
@@ -25,7 +24,6 @@ use proxy_routing::{
         probe::{FailureReports, Prober, ProberHandle},
         updates::{self, ShardUpdates},
     },
-    tunnel_registry::Tunnels,
 };
 use proxy_status::{
     admin::{AdminParts, AdminState},
@@ -60,14 +58,8 @@ pub(super) async fn await_first_shard(updates: ShardUpdates, readiness: Readines
     }
 }
 
-pub(super) fn routing(
-    base: &Base,
-    tunnels: &Arc<Tunnels>,
-    moves: Moves,
-    sessions: Arc<SuspendedSessions>,
-    membership: Option<&Membership>,
-) -> Arc<Routing> {
-    let Base { clock, metrics, events, hasher, router, .. } = base;
+pub(super) fn routing(base: &Base, sessions: Arc<SuspendedSessions>, membership: Option<&Membership>) -> Arc<Routing> {
+    let Base { clock, metrics, events, hasher, router, tunnels, moves, .. } = base;
     Arc::new(Routing {
         router: Arc::clone(router),
         hasher: hasher.clone(),
@@ -75,7 +67,7 @@ pub(super) fn routing(
         clock: *clock,
         metrics: Arc::clone(metrics),
         events: events.clone(),
-        moves,
+        moves: moves.clone(),
         tunnels: Arc::clone(tunnels),
         cluster: membership.map(|membership| membership.handle().clone()),
         sessions,

@@ -25,7 +25,6 @@ use proxy_http::{
 use proxy_media::{MediaParts, MediaPort, MediaRouter};
 use proxy_meetings::{meeting_check::MeetingCheck, meetings::Meetings};
 use proxy_routing::{
-    moves::Moves,
     replicas::{ClusterParts, membership::Membership, mesh::Mesh, metrics::ReplicaMetrics},
     shards::{
         discovery::DiscoveryHandle,
@@ -33,7 +32,6 @@ use proxy_routing::{
         updates::{self, ShardUpdates},
     },
     snapshot,
-    tunnel_registry::Tunnels,
 };
 use proxy_status::admin::ReloadRequest;
 use router_core::{cluster::Node, pin::DeciderId};
@@ -100,10 +98,8 @@ impl Components {
         router.restore_bindings(takeover.bindings(snapshot, clock.now()));
 
         let readiness = initial_readiness(config);
-        let tunnels = Arc::new(Tunnels::default());
+        let tunnels = Arc::clone(&base.tunnels);
         let updates = ShardUpdates::new(Arc::clone(router), Arc::clone(metrics), events.clone(), Arc::clone(&tunnels));
-
-        let moves = Moves::new(router, metrics, events, &tunnels);
 
         // Register these metrics even if clustering, HAProxy peering and ACME are disabled.
         let acme_metrics = AcmeMetrics::register(metrics.registry());
@@ -124,7 +120,7 @@ impl Components {
                     failure_reports: failure_reports.clone(),
                     readiness: readiness.clone(),
                     events: events.clone(),
-                    moves: moves.clone(),
+                    moves: base.moves.clone(),
                     challenges: tls.as_ref().map(|tls| Arc::clone(&tls.challenges)).unwrap_or_default(),
                     sessions: Arc::clone(&sessions),
                     claim_timeout: cluster.claim_timeout,
@@ -146,7 +142,7 @@ impl Components {
             snapshots.iter_mut().for_each(Snapshots::start);
         }
 
-        let routing = routing(base, &tunnels, moves, sessions, membership.as_ref());
+        let routing = routing(base, sessions, membership.as_ref());
         routing.set_site(config.jitsi.as_ref());
 
         let discovery_events = updates::discovery_events(metrics, &readiness, *clock);

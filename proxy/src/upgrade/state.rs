@@ -39,6 +39,7 @@ pub(crate) fn owners<'a>(shared: &'a ProxyState, admin: &'a AdminState) -> Vec<&
     let Routing {
         sessions,
         cluster,
+        moves,
         // `admin.updates` carries the router, because it has to publish the changes.
         router: _,
         // Peering with HAProxy prevents an upgrade.
@@ -50,12 +51,11 @@ pub(crate) fn owners<'a>(shared: &'a ProxyState, admin: &'a AdminState) -> Vec<&
         clock: _,
         metrics: _,
         events: _,
-        moves: _,
         tunnels: _,
         decider: _,
     } = &**routing;
 
-    let mut owners: Vec<&dyn Owner> = vec![&admin.updates, &*admin.modules, &**sessions];
+    let mut owners: Vec<&dyn Owner> = vec![&admin.updates, &*admin.modules, &**sessions, moves];
     owners.extend(cluster.as_ref().map(|cluster| cluster as &dyn Owner));
     owners
 }
@@ -70,6 +70,7 @@ mod tests {
     use proxy_base::carry::Carry;
     use proxy_meetings::shard_module::Modules;
     use proxy_routing::{
+        moves::Moves,
         replicas::{ClusterHandle, sessions::SuspendedSessions},
         shards::updates::ShardUpdates,
     };
@@ -116,6 +117,7 @@ mod tests {
         assert_reads::<Modules>();
         assert_reads::<ClusterHandle>();
         assert_reads::<SuspendedSessions>();
+        assert_reads::<Moves>();
         assert_reads::<AdminState>();
     }
 }

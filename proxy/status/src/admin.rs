@@ -38,7 +38,7 @@ use axum::{
 use common::http_server::{Limits, Server};
 use parking_lot::Mutex;
 use proxy_api::{media::MediaView, reload::RefusedReload};
-use proxy_base::{liveness::TASKS, readiness::Readiness};
+use proxy_base::{installation::Installation, liveness::TASKS, readiness::Readiness};
 use proxy_config::Config;
 use proxy_haproxy::HaproxyHandle;
 use proxy_http::metrics::HttpMetrics;
@@ -54,7 +54,7 @@ use tokio::{
     sync::{Semaphore, mpsc},
 };
 
-pub use self::api::{explain::path_of, reload::ReloadRequest};
+pub use self::api::{reload::ReloadRequest, rooms::copied::path_of};
 use self::{
     api::ApiError,
     auth::Token,
@@ -209,8 +209,8 @@ impl AdminState {
         self.routing.tunnels.set_names(config.admin.room_names);
         self.room_names.store(config.admin.room_names, Ordering::Relaxed);
         self.expects_shards.store(!config.shards.is_empty(), Ordering::Relaxed);
-        self.settings.store(Arc::new(findings::Settings::new(config)));
-        self.metrics.haproxy_names.store(config.haproxy_names.clone().map(Arc::new));
+        self.settings.store(Arc::new(findings::Settings::new(config, Installation::detect())));
+        self.metrics.haproxy_names.store(proxy_haproxy::exporter::Settings::new(config).map(Arc::new));
     }
 
     /// Sets the refused reload that the status page shows, or clears it after a successful reload.

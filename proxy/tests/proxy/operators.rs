@@ -4,7 +4,9 @@
 mod bans;
 mod commands;
 pub(crate) mod ctl;
+mod day;
 mod haproxy;
+mod history;
 mod import;
 mod logs;
 mod panels;

@@ -384,7 +384,7 @@ impl Cluster {
 
         self.push_pin(key, now);
         let missed = self.router.missed(inserted.decision, preference.as_ref());
-        self.emit(ClusterEvent::Decided { decision: inserted.decision, missed });
+        self.emit(ClusterEvent::Decided { key, decision: inserted.decision, missed });
         let outcome = if fallback { ClaimOutcome::Fallback } else { ClaimOutcome::Own };
         self.resolve(key, Ok(inserted), outcome, now);
     }

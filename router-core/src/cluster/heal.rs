@@ -211,11 +211,15 @@ impl Cluster {
     fn settle(&mut self, key: RoomKey, now: Timestamp) -> Option<(RoomKey, Pin)> {
         if let Some((ranked, ..)) = self.router.get(key, now)
             && !self.is_binding(key, &ranked)
-            && let Some(shard) = self.larger_part(key, &ranked)
         {
-            let epoch = ranked.epoch.saturating_add(1);
-            let decider = DeciderId(self.me.id.0).automatic();
-            self.router.merge(key, Pin { shard, epoch, created: now, decider, last_seen: now, ended: false }, now);
+            let larger = self.larger_part(key, &ranked);
+            self.report_reunion(key, &ranked.shard, larger.as_ref().unwrap_or(&ranked.shard));
+
+            if let Some(shard) = larger {
+                let epoch = ranked.epoch.saturating_add(1);
+                let decider = DeciderId(self.me.id.0).automatic();
+                self.router.merge(key, Pin { shard, epoch, created: now, decider, last_seen: now, ended: false }, now);
+            }
         }
 
         self.finish_conflict(key, now);

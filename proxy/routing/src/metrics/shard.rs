@@ -9,7 +9,7 @@ use std::{
 };
 
 use arc_swap::ArcSwap;
-use common::metrics::{Counters, Histogram, IntCounter, IntGauge, Registry};
+use common::metrics::{Counter, Counters, Histogram, IntCounter, IntGauge, Label, Registry, as_gauge, raise};
 use parking_lot::{Mutex, MutexGuard};
 use proxy_api::shards::LastCheck;
 use proxy_base::clock::Clock;
@@ -21,16 +21,20 @@ use router_core::{
 };
 
 use super::{
+    health::{CheckStatus, Health, Outages},
     joining::{JoinMetrics, JoinRecorder},
-    labels::{CloseReason, Direction, JoinOutcome, ProbeResult, RequestOutcome, TunnelOutcome},
+    labels::{CloseReason, Direction, JoinOutcome, ProbeResult, RequestKind, RequestOutcome, TunnelOutcome},
 };
-use crate::joining::Step;
+use crate::{joining::Step, moves::Cause, participants::ByShard};
 
 /// Histogram buckets for connect times, from 100 µs (same host) to 10 s, which exceeds any reasonable
 /// `upstream.connect_timeout`.
 const CONNECT_BUCKETS: [f64; 10] = [0.0001, 0.00025, 0.0005, 0.001, 0.0025, 0.01, 0.05, 0.25, 1.0, 10.0];
 /// Histogram buckets for response times, from 1 ms to just above the 60 s for which Prosody holds a BOSH request.
 const RESPONSE_BUCKETS: [f64; 12] = [0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 1.0, 2.5, 10.0, 65.0];
+/// Histogram buckets for whole joins, which take about a second on a working site.
+const JOIN_BUCKETS: [f64; 12] = [0.1, 0.25, 0.5, 0.75, 1.0, 1.5, 2.0, 3.0, 5.0, 10.0, 20.0, 60.0];
+const KINDS: [RequestKind; 3] = [RequestKind::Page, RequestKind::Bosh, RequestKind::WebSocket];
 const STATES: [ShardState; 3] = [ShardState::Ready, ShardState::Draining, ShardState::Down];
 
 common::metrics! {
@@ -46,6 +50,13 @@ common::metrics! {
         /// Attempts of clients to open an XMPP session for a room over a WebSocket, by outcome, and refused WebSockets
         /// to bridges.
         pub joins: Counters<JoinOutcome> = "roompin_joins_total" ["shard", "outcome"],
+        /// Time from a participant's WebSocket request until it enters the conference. Resumptions are left out, and so
+        /// are joins that wait for a host, a password or a moderator.
+        pub join_seconds: Histogram = "roompin_join_seconds" ["shard"] buckets JOIN_BUCKETS,
+        /// Participants on this replica: WebSockets and BOSH sessions that name a room. The replicas' values add up.
+        participants: IntGauge = "roompin_participants" ["shard"],
+        /// Time for which participants have been connected through this replica, summed over all of them.
+        participant_seconds: Counter = "roompin_participant_seconds_total" ["shard"],
         /// Open tunnels.
         pub tunnels_open: IntGauge = "roompin_tunnels_open" ["shard"],
         /// Closed tunnels, by reason. 'shard' includes a clean close by the client, 'client' is an abort, and 'moved'
@@ -53,16 +64,21 @@ common::metrics! {
         pub tunnels_closed: Counters<CloseReason> = "roompin_tunnels_closed_total" ["shard", "reason"],
         /// Bytes relayed through tunnels.
         pub tunnel_bytes: Counters<Direction> = "roompin_tunnel_bytes_total" ["shard", "direction"],
+        /// Bytes in tunnels and in the bodies of requests and responses, including files that the proxy has served from
+        /// its copies.
+        bytes: Counters<Direction> = "roompin_shard_bytes_total" ["shard", "direction"],
         /// New rooms pinned to the shard.
         pub(super) pins_made: IntCounter = "roompin_pins_made_total" ["shard"],
-        /// Rooms moved to this shard, for example by an operator or because their previous shard failed.
-        pub(super) pins_moved_here: IntCounter = "roompin_pins_moved_total" ["to"],
+        /// Rooms moved to this shard, by cause. Only the replica that decides a move counts it.
+        pub(super) pins_moved_here: Counters<Cause> = "roompin_pins_moved_total" ["to", "cause"],
         /// Rooms moved away from this shard; their participants had to rejoin. HAProxy calls this a redispatch.
         pub pins_moved_away: IntCounter = "roompin_pins_moved_away_total" ["from"],
         /// Duration of successful TCP handshakes with the shard.
         connect_seconds: Histogram = "roompin_connect_seconds" ["shard"] buckets CONNECT_BUCKETS,
-        /// Time between receiving the request headers and the response headers. BOSH long polls take up to 60 s.
-        response_seconds: Histogram = "roompin_response_seconds" ["shard"] buckets RESPONSE_BUCKETS,
+        /// Time between receiving the request headers and the response headers. 'page' includes files, 'websocket' is
+        /// the handshake, and 'bosh' includes long polls of up to 60 s.
+        response_seconds: [Histogram; 3] =
+            "roompin_response_seconds" ["shard", "kind" = KINDS.map(Label::as_str)] buckets RESPONSE_BUCKETS,
         /// Active requests and tunnels to the shard if upstream.shard_connections is set; otherwise 0.
         pub connections: IntGauge = "roompin_shard_connections" ["shard"],
         /// Requests and upgrades waiting for a connection slot (upstream.shard_connections).
@@ -89,6 +105,8 @@ common::metrics! {
         pub sessions_left: AtomicU64,
         /// XMPP sessions that the shard has resumed.
         pub sessions_resumed: AtomicU64,
+        /// Bytes in the bodies of requests and responses, by [`Direction`].
+        body_bytes: [AtomicU64; 2],
         recent_status: Mutex<RecentStatus>,
         /// See `shards::activity`.
         prosody_responses: AtomicU64,
@@ -103,6 +121,11 @@ pub struct RecentStatus {
     /// The latest health check; `None` before the first.
     pub last_check: Option<LastCheck>,
     pub last_failure: Option<CheckFailure>,
+    /// The result and the duration of the latest health check of each kind.
+    pub checks: ByKind<Option<(CheckStatus, Duration)>>,
+    pub outages: Outages,
+    /// Attempts to connect that followed a failed attempt for the same request.
+    pub retries: u64,
     state: Option<ShardState>,
 }
 
@@ -139,6 +162,15 @@ impl ShardMetrics {
         self.lock().last_check = Some(check);
     }
 
+    pub(crate) fn record_check_status(&self, probe: ProbeKind, status: CheckStatus, took: Duration) {
+        self.lock().checks[probe as usize] = Some((status, took));
+    }
+
+    /// Counts an attempt to connect that follows a failed one.
+    pub fn record_retry(&self) {
+        self.lock().retries += 1;
+    }
+
     pub(crate) fn record_check_failure(&self, probe: ProbeKind, failure: CheckFailure) {
         // A failed connection to the agent has no effect on the shard's state.
         if probe != ProbeKind::Agent {
@@ -168,14 +200,19 @@ impl ShardMetrics {
         if status.state != Some(state) {
             status.state = Some(state);
             status.since_ms = Clock::wall().0;
+            status.outages.observe(state == ShardState::Down, Clock::wall());
         }
     }
 
-    /// Counts a request, and records the time until the response head if there was one.
-    pub fn request_ended(&self, outcome: RequestOutcome, response_time: Option<Duration>) {
-        self.requests.inc(outcome);
-        if let Some(time) = response_time {
-            self.response_seconds.observe(time.as_secs_f64());
+    /// Records the time until a response's head arrived.
+    pub fn responded_in(&self, kind: RequestKind, took: Duration) {
+        self.response_seconds[kind.index()].observe(took.as_secs_f64());
+    }
+
+    /// Counts the bytes in the body of a request or response.
+    pub fn count_body(&self, direction: Direction, bytes: u64) {
+        if bytes > 0 {
+            self.body_bytes[direction.index()].fetch_add(bytes, Relaxed);
         }
     }
 
@@ -194,7 +231,8 @@ pub(super) struct Shards {
     known: ArcSwap<Vec<Option<Arc<ShardEntry>>>>,
     /// Placeholder counters for shards that [`Self::sync`] has not seen. They are never exported.
     unknown: Arc<ShardMetrics>,
-    syncing: Mutex<()>,
+    /// The times in which no shard was ready. Its lock also serialises [`Self::sync`] and [`Self::sample`].
+    outages: Mutex<Outages>,
 }
 
 struct ShardEntry {
@@ -211,7 +249,7 @@ impl Shards {
             joining,
             known: ArcSwap::default(),
             unknown: Arc::new(ShardFamilies::register(&Registry::new()).get(&["unknown"])),
-            syncing: Mutex::default(),
+            outages: Mutex::default(),
         }
     }
 
@@ -221,8 +259,15 @@ impl Shards {
         Arc::clone(known.map_or(&self.unknown, |known| &known.metrics))
     }
 
+    pub(super) fn health(&self) -> Health {
+        let known = self.known.load();
+        let shards = known.iter().flatten().map(|shard| (shard.name.to_string(), shard.metrics.recent_status()));
+        Health { shards: shards.collect(), site: *self.outages.lock() }
+    }
+
     pub(super) fn sync(&self, set: &ShardSet) {
-        let _guard = self.syncing.lock();
+        let mut outages = self.outages.lock();
+        outages.observe(set.iter().all(|shard| shard.state != ShardState::Ready), Clock::wall());
         let mut known: Vec<Option<Arc<ShardEntry>>> = self.known.load().as_ref().clone();
 
         for shard in set.iter() {
@@ -261,11 +306,27 @@ impl Shards {
         self.known.store(Arc::new(known));
     }
 
-    pub(super) fn count_pins(&self, router: &Router) {
+    /// Updates the metrics that are counted elsewhere.
+    pub(super) fn sample(&self, router: &Router) {
+        // Two scrapes must not raise a counter by the same difference.
+        let _guard = self.outages.lock();
+
         for (id, known) in (0_u16..).map(ShardId).zip(self.known.load().iter()) {
-            if let Some(known) = known {
-                known.metrics.pins.set(router.rooms_on(id).into());
+            let Some(ShardEntry { metrics, .. }) = known.as_deref() else { continue };
+            metrics.pins.set(router.rooms_on(id).into());
+
+            for &direction in Direction::ALL {
+                let in_bodies = metrics.body_bytes[direction.index()].load(Relaxed);
+                raise(metrics.bytes.get(direction), metrics.tunnel_bytes.get(direction).get() + in_bodies);
             }
+        }
+    }
+
+    pub(super) fn record_participants(&self, participants: &ByShard, elapsed: Duration) {
+        for known in self.known.load().iter().flatten() {
+            let count = participants.get(&known.name).copied().unwrap_or(0);
+            known.metrics.participants.set(as_gauge(count));
+            known.metrics.participant_seconds.inc_by(count as f64 * elapsed.as_secs_f64());
         }
     }
 

@@ -17,7 +17,7 @@ fn removed_shard_has_no_series() {
     for probe in [ProbeKind::Tcp, ProbeKind::Http, ProbeKind::Agent] {
         metrics.probed(a, probe, true, Duration::from_millis(2));
     }
-    metrics.pin_moved(a, b);
+    metrics.pin_moved(b, a, Cause::Operator);
     metrics.shard(a).requests.inc(RequestOutcome::Success);
     let list = |names: &[&str], seconds| {
         let now = fixtures::NOW + Duration::from_secs(seconds);

@@ -71,6 +71,7 @@ impl ReplicaMetrics {
             ClusterEvent::Settled { .. } => self.settled.inc(),
             ClusterEvent::Different { groups, .. } => self.differences.inc_by(u64::from(*groups)),
             ClusterEvent::Decided { .. }
+            | ClusterEvent::Reunited { .. }
             | ClusterEvent::MemberUp(_)
             | ClusterEvent::MemberDown(_)
             | ClusterEvent::MemberState(..) => {}

@@ -32,12 +32,14 @@ use tokio::{
 use super::{ClusterHandle, Command, Link, MAX_QUEUED_COMMANDS, Member, Predecessor, TaskChannels, View};
 use crate::{
     metrics::Metrics,
-    moves::Moves,
+    moves::{Cause, Moves},
     replicas::{
         challenges::Challenges,
+        history::HistoryExchange,
         mesh::{self, Mesh, MeshEvent, MeshHandle},
         metrics::ReplicaMetrics,
-        predictions::Predictions,
+        participants::PeerParticipants,
+        queries::Queries,
         reports::Reports,
         sessions::SuspendedSessions,
         statuses::Statuses,
@@ -50,6 +52,10 @@ use crate::{
 const TICK_INTERVAL: Duration = Duration::from_millis(10);
 /// Number of ticks between tunnel reports and view updates.
 const TICKS_PER_REPORT: u32 = 100;
+/// Number of ticks between frames of the history, which limits a link to 4,000 moves per second.
+const TICKS_PER_HISTORY_FRAME: u32 = 2;
+/// Time for which the view shows that a member has gone without announcing it.
+const LOSS_TTL: Duration = Duration::from_secs(120);
 /// Capacity of the mesh event queue. When it is full, the mesh stops reading.
 const MAX_QUEUED_EVENTS: usize = 4096;
 
@@ -81,10 +87,14 @@ struct Task {
     view: watch::Sender<Arc<View>>,
     linked: Arc<AtomicBool>,
     reports: Arc<Reports>,
-    predictions: Arc<Predictions>,
+    queries: Arc<Queries>,
     statuses: Arc<Statuses>,
+    participants: Arc<PeerParticipants>,
+    history: HistoryExchange,
     /// The time since which this replica has been unable to reach any shard while another replica could.
     isolated_since: Option<Instant>,
+    /// The time at which a member last went down without having begun to drain.
+    lost_member: Option<Instant>,
     /// Reason shown by `/readyz` while this replica cannot join.
     obstacle: Option<String>,
     /// Whether the membership has changed since the view was last published.
@@ -117,25 +127,21 @@ pub(crate) fn start(handle: &ClusterHandle, mesh: Mesh, me: Node, parts: Cluster
         view,
         linked: Arc::default(),
         reports: Arc::default(),
-        predictions: Arc::default(),
+        queries: Arc::default(),
         statuses: Arc::clone(&handle.statuses),
+        participants: Arc::clone(&handle.participants),
+        history: HistoryExchange::default(),
         isolated_since: None,
+        lost_member: None,
         obstacle: None,
         members_changed: false,
     };
 
     let linked = Arc::clone(&task.linked);
     let reports = Arc::clone(&task.reports);
-    let predictions = Arc::clone(&task.predictions);
+    let queries = Arc::clone(&task.queries);
     tokio::spawn(TASKS.essential("membership", task.run(commands, mesh_events)));
-    handle.channels.store(Arc::new(TaskChannels {
-        inbox,
-        view: view_rx,
-        linked,
-        mesh: Some(mesh),
-        reports,
-        predictions,
-    }));
+    handle.channels.store(Arc::new(TaskChannels { inbox, view: view_rx, linked, mesh: Some(mesh), reports, queries }));
 }
 
 impl Task {
@@ -159,6 +165,9 @@ impl Task {
                 _ = tick.tick() => {
                     if turn % TICKS_PER_REPORT == 0 {
                         self.report();
+                    }
+                    if turn % TICKS_PER_HISTORY_FRAME == 0 {
+                        self.history.send_next(&self.mesh, &self.parts.moves);
                     }
                     turn = turn.wrapping_add(1);
                     self.handle(Input::Tick);
@@ -189,6 +198,7 @@ impl Task {
             Command::Leave => self.handle(Input::Leave),
             Command::Quit(done) => {
                 self.handle(Input::Quit);
+                self.history.send_rest(&self.mesh, &self.parts.moves);
                 let mesh = Arc::clone(&self.mesh);
                 tokio::spawn(async move {
                     mesh.shutdown().await;
@@ -200,10 +210,12 @@ impl Task {
     }
 
     fn mesh_event(&mut self, event: MeshEvent) {
-        if self.statuses.handle(&event)
+        if self.history.handle(&event, &self.parts.moves)
+            || self.statuses.handle(&event)
+            || self.participants.handle(&event, &self.parts.router, self.parts.clock)
             || self.parts.challenges.handle(&event, &self.mesh)
             || self.parts.sessions.handle(&event)
-            || self.predictions.handle(&event, &self.mesh, &self.parts)
+            || self.queries.handle(&event, &self.mesh, &self.parts, &self.participants)
         {
             return;
         }
@@ -222,6 +234,7 @@ impl Task {
                 // Send the report, which contains the local time, first. A joining peer must be able to check its clock
                 // against it before requesting a snapshot of the pins.
                 self.send_report();
+                self.participants.send(&self.mesh, self.me.id, &self.parts.router);
                 self.handle(Input::LinkUp(node));
             }
             MeshEvent::Down(id) => self.handle(Input::LinkDown(id)),
@@ -293,14 +306,20 @@ impl Task {
             matches!(event, ClusterEvent::MemberUp(_) | ClusterEvent::MemberDown(_) | ClusterEvent::MemberState(..));
 
         match event {
-            ClusterEvent::Decided { decision, missed } => {
-                self.parts.moves.record_decision(None, *decision, missed.as_ref(), &[]);
+            ClusterEvent::Decided { key, decision, missed } => {
+                self.parts.moves.record_decision(*key, *decision, missed.as_ref(), &[]);
             }
+            ClusterEvent::Reunited { key, from, to } => self.parts.moves.record(*key, *from, *to, Cause::Split),
             ClusterEvent::MemberUp(node) => {
                 self.record_event(Severity::Info, format!("replica {} is up", node.address));
                 tracing::info!(replica = %node.id, address = %node.address, "replica up");
             }
             ClusterEvent::MemberDown(node) => {
+                let is_leaving = |it: &Member| it.node.id == node.id && it.state == ReplicaState::Draining;
+                if !self.view.borrow().members.iter().any(is_leaving) {
+                    self.lost_member = Some(Instant::now());
+                }
+
                 self.record_event(Severity::Bad, format!("replica {} is down", node.address));
                 tracing::warn!(replica = %node.id, address = %node.address, "replica down");
                 // Close the link so that it is dialled again. A new connection recovers sooner than the old one, whose
@@ -360,6 +379,7 @@ impl Task {
         self.check_refusals();
         self.check_isolation();
         self.send_report();
+        self.participants.send(&self.mesh, self.me.id, &self.parts.router);
         self.publish_view();
     }
 
@@ -388,6 +408,8 @@ impl Task {
         let unreachable = unlinked.chain(self.mesh.unlinked()).collect();
         let lookup_problem = self.mesh.lookup_problem();
         let has_dropped_oversized = self.mesh.has_dropped_oversized.load(Ordering::Relaxed);
-        self.view.send_replace(Arc::new(View { members, unreachable, lookup_problem, has_dropped_oversized, tunnels }));
+        let has_lost_member = self.lost_member.is_some_and(|time| time.elapsed() < LOSS_TTL);
+        let view = View { members, unreachable, lookup_problem, has_lost_member, has_dropped_oversized, tunnels };
+        self.view.send_replace(Arc::new(view));
     }
 }

@@ -155,7 +155,7 @@ impl ShardUpdates {
         for event in events {
             log_event(event);
         }
-        self.events.shards(events);
+        self.events.shards(events, &self.router.shards());
 
         // Read the shard set while holding the channel's lock. The admin API publishes concurrently, and the last
         // publisher must not store an older shard set.
@@ -386,6 +386,7 @@ pub fn probe_events(router: &Arc<Router>, metrics: &Arc<Metrics>) -> ProbeEvents
     Arc::new(move |event| {
         if let Some(shard) = router.shards().by_name(event.shard.as_str()) {
             metrics.probed(shard.id, event.kind, event.ok(), event.elapsed);
+            metrics.shard(shard.id).record_check_status(event.kind, event.status(), event.elapsed);
 
             if let Err(error) = &event.result {
                 tracing::debug!(shard = %shard.name, probe = event.kind.as_str(), %error, "health check failed");

@@ -49,7 +49,8 @@ impl Fixture {
 
     fn writer(&self, router: &Arc<Router>) -> Arc<SnapshotWriter> {
         let fingerprint = KeyHasher::default().fingerprint();
-        SnapshotWriter::new(self.path(), fingerprint, Arc::clone(router), self.clock, Arc::clone(&self.metrics))
+        let moves = fixtures::routing(&[]).moves;
+        SnapshotWriter::new(self.path(), fingerprint, Arc::clone(router), moves, self.clock, Arc::clone(&self.metrics))
     }
 
     fn restore(&self, router: &Router) -> Restore {
@@ -231,6 +232,7 @@ async fn write_failure_is_counted_and_not_fatal() {
         fixture.dir.path().join("missing/pins"),
         1,
         router,
+        fixtures::routing(&[]).moves,
         fixture.clock,
         Arc::clone(&fixture.metrics),
     );

@@ -73,7 +73,7 @@ pub(super) enum Command {
     Shards,
     /// List pinned rooms.
     Rooms(Rooms),
-    /// Show a room's key, its current or prospective shard, why that shard is chosen, and the room's owner replica.
+    /// Show where a room is or would be placed, how many participants it has, and when and why it has moved.
     Explain(Room),
     /// Move a room to a shard, or pin a new room there. Its participants are disconnected and reconnect to that shard.
     ///

@@ -2,6 +2,7 @@
 
 use std::{io, ops::Deref, path::PathBuf, time::Duration};
 
+use common::text::printable;
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use proxy_api::{
     ErrorBody,
@@ -120,11 +121,12 @@ impl Client {
             }
         }
 
+        let mut body: Value = serde_json::from_slice(&bytes).map_err(|_| self.invalid_response())?;
+        make_printable(&mut body);
         if status.is_success() {
-            return serde_json::from_slice(&bytes).map_err(|_| self.invalid_response());
+            return serde_json::from_value(body).map_err(|_| self.invalid_response());
         }
 
-        let body: Value = serde_json::from_slice(&bytes).map_err(|_| self.invalid_response())?;
         let message = ErrorBody::deserialize(body).unwrap_or_default().error.unwrap_or_else(|| status.to_string());
         let hint = match status {
             StatusCode::UNAUTHORIZED | StatusCode::FORBIDDEN => {
@@ -151,6 +153,17 @@ impl Client {
             cause = source;
         }
         CtlError::Unreachable { address: self.address.clone(), error: cause.to_string() }
+    }
+}
+
+/// Makes every string of a response safe for the terminal, because any of them may quote a client or a shard. Line
+/// feeds are kept, which some messages need.
+fn make_printable(value: &mut Value) {
+    match value {
+        Value::String(text) => *text = text.split('\n').map(printable).collect::<Vec<_>>().join("\n"),
+        Value::Array(items) => items.iter_mut().for_each(make_printable),
+        Value::Object(fields) => fields.values_mut().for_each(make_printable),
+        Value::Null | Value::Bool(_) | Value::Number(_) => {}
     }
 }
 

@@ -16,6 +16,7 @@ use proxy_api::{
 };
 use proxy_status::admin::path_of;
 use reqwest::Method;
+use router_core::room::RoomKey;
 use serde_json::json;
 
 use super::{
@@ -52,7 +53,7 @@ pub(super) async fn execute(
             print(&response, json, out, show::explain)
         }
         Command::Move { room: Room { room }, shard } => {
-            let room = room_name(&room)?;
+            let room = &room_name(&room)?;
             confirm_change(client, confirm, "move", Some(room), Some((&shard, None))).await?;
 
             let response = client.send(Method::PUT, &room_path(room), Some(json!(PutBody { shard }))).await?;
@@ -64,7 +65,7 @@ pub(super) async fn execute(
             Ok(())
         }
         Command::Unpin(Room { room }) => {
-            let room = room_name(&room)?;
+            let room = &room_name(&room)?;
             confirm_change(client, confirm, "unpin", Some(room), None).await?;
             print(&client.send(Method::DELETE, &room_path(room), None).await?, json, out, show::unpinned)
         }
@@ -141,10 +142,12 @@ pub(super) async fn reload(client: &Client, out: &mut impl Write, err: &mut impl
 }
 
 /// Returns the room that an argument names, which may be a meeting's URL.
-fn room_name(argument: &str) -> Result<&str, CtlError> {
+fn room_name(argument: &str) -> Result<String, CtlError> {
     match path_of(argument).trim_matches('/') {
         "" => Err(CtlError::Usage("the room name is empty".into())),
-        room => Ok(room),
+        // The slash keeps a name from being taken for a key.
+        room if room != argument && room.parse::<RoomKey>().is_ok() => Ok(format!("/{room}")),
+        room => Ok(room.into()),
     }
 }
 

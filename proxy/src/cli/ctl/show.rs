@@ -5,21 +5,21 @@ use std::{
     slice,
 };
 
+use common::text::printable;
 use proxy_api::{
     events::{Category, Event, Severity},
     haproxy::{PeerView, PeeringView},
     media::{BridgeView, MediaView, RelayList, RelayStatus},
     members::{MemberList, MemberView},
-    rooms::{CandidateView, DeleteResponse, Explanation, PinOutcome, PutResponse, RoomView},
+    rooms::{CandidateView, DeleteResponse, Explanation, MoveView, PinOutcome, PutResponse, RoomView},
     shards::{ShardList, ShardView},
 };
 pub(super) use proxy_status::findings::count;
 use router_core::preference::Preference;
 
-/// Formats a value and replaces its control characters. Names are untrusted, and must not inject escape sequences into
-/// the terminal.
+/// Formats a value as printable text on one line.
 pub(super) fn cell(value: impl Display) -> String {
-    value.to_string().chars().map(|c| if c.is_control() { '\u{fffd}' } else { c }).collect()
+    printable(&value.to_string())
 }
 
 pub(super) fn optional(value: Option<impl Display>) -> String {
@@ -210,7 +210,8 @@ pub(super) fn haproxy(peering: &PeeringView) -> String {
 }
 
 pub(super) fn explain(explanation: &Explanation<Preference>) -> String {
-    let Explanation { key, name, pin, goes_to, why, prefers, owner, candidates, .. } = explanation;
+    let Explanation { key, name, pin, participants, silent_replicas, moves, goes_to, why, prefers, owner, candidates } =
+        explanation;
     let mut out = String::new();
     let mut line = |name: &str, text: &str| {
         // Writing into a String cannot fail.
@@ -225,6 +226,16 @@ pub(super) fn explain(explanation: &Explanation<Preference>) -> String {
         format!("to {} for {age}, last used {idle} ago, {tunnels} on this replica", pin.shard)
     });
     line("pinned", pinned.as_deref().unwrap_or("no"));
+
+    if let Some(participants) = participants {
+        line("people", &people(*participants, silent_replicas.unwrap_or(0)));
+    }
+    if moves.as_ref().is_some_and(Vec::is_empty) {
+        line("moved", "no move is recorded");
+    }
+    for MoveView { at_ms, from, to, why, .. } in moves.iter().flatten() {
+        line("moved", &format!("{} from {from} to {to} ({why})", date_and_time(*at_ms)));
+    }
 
     line("shard", &optional(goes_to.as_ref()));
     line("reason", why);
@@ -247,6 +258,19 @@ pub(super) fn explain(explanation: &Explanation<Preference>) -> String {
     }
 
     out
+}
+
+fn people(participants: u64, silent_replicas: usize) -> String {
+    let participants = count(participants, "participant");
+    match silent_replicas {
+        0 => participants,
+        silent => format!("at least {participants}; {} did not respond", count(silent as u64, "replica")),
+    }
+}
+
+fn date_and_time(millis: u64) -> String {
+    let time = i64::try_from(millis).ok().and_then(|millis| jiff::Timestamp::from_millisecond(millis).ok());
+    optional(time.map(|time| time.strftime("%F %TZ")))
 }
 
 pub(super) fn pinned(PutResponse { outcome, from, tunnels_closing, room, .. }: &PutResponse) -> String {

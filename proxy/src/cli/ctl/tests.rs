@@ -43,7 +43,38 @@ fn control_characters_in_names_are_replaced() {
         json!({"key": "00", "name": "a\u{1b}]0;x\u{7}b\nc", "shard": "s", "tunnels": 1, "age_s": 7_300, "idle_s": 119, "expires_in_s": null}),
     ];
     let text = show::rooms(&rooms.map(parse), false);
-    assert_eq!(text, "00   s      1        2h   119s  in-use   a\u{fffd}]0;x\u{fffd}b\u{fffd}c\n");
+    assert_eq!(text, "00   s      1        2h   119s  in-use   a%1B]0;x%07b%0Ac\n");
+}
+
+// Uses real sockets.
+#[test]
+fn no_response_carries_control_or_bidirectional_characters_to_the_terminal() {
+    let text = "abc\u{202e}fed\u{9b}\u{1b}";
+    let cases = [
+        (&["rooms"][..], 200, json!({"rooms": [{"name": text}]})),
+        (&["--json", "rooms"], 200, json!({"rooms": [{"name": text}]})),
+        (&["explain", "x"], 200, json!({"name": text})),
+        (&["events"], 200, json!({"events": [{"text": text}]})),
+        (&["shards"], 200, json!({"shards": [{"why": text}]})),
+        (&["unpin", "x"], 404, json!({"error": text})),
+    ];
+
+    for (arguments, status, body) in cases {
+        let (_, out, err) = ctl(&port([(status, body)]).0, arguments);
+        assert!((out + &err).contains("abc%E2%80%AEfed%C2%9B%1B"), "{arguments:?}");
+    }
+}
+
+// Uses real sockets.
+#[test]
+fn name_in_a_url_is_not_sent_as_a_key() {
+    let md5 = "d41d8cd98f00b204e9800998ecf8427e";
+
+    for (room, slashes) in [(md5.to_owned(), "/"), (format!("https://meet.example/{md5}"), "//")] {
+        let (port, requests) = port([(404, json!({}))]);
+        ctl(&port, &["unpin", &room]);
+        assert!(requests.join().unwrap()[0].starts_with(&format!("DELETE /v1/rooms{slashes}{md5} ")), "{room}");
+    }
 }
 
 #[test]
@@ -52,6 +83,8 @@ fn explain_output_is_formatted() {
         "key": "k", "name": "ten/room", "goes_to": "alpha", "why": "pinned to alpha",
         "prefers": {"shard": null, "release": "r2", "or_release": "r1", "region": null},
         "pin": {"shard": "alpha", "age_s": 60, "idle_s": 5, "tunnels": 2},
+        "participants": 7, "silent_replicas": 0,
+        "moves": [{"at_ms": 1_795_247_447_381_u64, "from": "beta", "to": "alpha", "why": "the shard was down"}],
         "owner": {"id": "08", "address": "10.0.0.9:7946", "own": false},
         "candidates": [{"shard": "beta", "load": 9, "bound": 8, "fits": false}, {"shard": "alpha", "load": 3, "bound": 8, "fits": true}],
     });
@@ -59,6 +92,8 @@ fn explain_output_is_formatted() {
 room      ten/room
 key       k
 pinned    to alpha for 60s, last used 5s ago, 2 tunnels on this replica
+people    7 participants
+moved     2026-11-21 07:50:47Z from beta to alpha (the shard was down)
 shard     alpha
 reason    pinned to alpha
 prefers   release r2, else r1

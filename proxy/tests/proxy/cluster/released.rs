@@ -50,6 +50,7 @@ async fn mixed_mesh_agrees_while_a_shard_fails_and_returns() {
         cluster.start_replicas(3, configure).await;
         let mut history: History = rooms("mixed", 45).into_iter().map(|room| (room, Vec::new())).collect();
         assert_eq!(request_all(&cluster, &mut history).await, 0);
+        assert!(cluster.proxy(2).shard("s0").await["participants"].is_null(), "the release reports no participants");
 
         cluster.shards[0].set_prosody(false);
         let failed = Instant::now();
@@ -87,6 +88,10 @@ async fn mixed_mesh_agrees_while_a_shard_fails_and_returns() {
         })
         .await;
         assert_eq!(cluster.sum("roompin_conflicts_total", "").await, 0.0);
+
+        // The release skips the history and the requests for a room's participants.
+        assert_eq!(cluster.proxy(2).json("/v1/explain?room=mixed0").await["silent_replicas"], old_replicas);
+        assert_eq!(cluster.sum("roompin_mesh_undecodable_total", "").await, 0.0);
         println!("{old_replicas} of 3 replicas old, outage of {outage} s: {moved} of 45 rooms moved");
     }
 }

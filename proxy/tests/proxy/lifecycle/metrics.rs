@@ -96,8 +96,8 @@ async fn metrics_reflect_every_kind_of_event() {
         (r#"roompin_pins_made_total{shard="a"}"#, on_a),
         (r#"roompin_pins_made_total{shard="b"}"#, on_b),
         ("roompin_pins_found_total", 20.0 + 3.0 + 4.0),
-        (r#"roompin_pins_moved_total{to="b"}"#, 1.0),
-        (r#"roompin_pins_moved_total{to="a"}"#, 0.0),
+        (r#"roompin_pins_moved_total{cause="operator",to="b"}"#, 1.0),
+        (r#"roompin_pins_moved_total{cause="operator",to="a"}"#, 0.0),
         (r#"roompin_pins_moved_away_total{from="a"}"#, 1.0),
         (r#"roompin_pins{shard="a"}"#, on_a - 1.0),
         (r#"roompin_pins{shard="b"}"#, on_b + 1.0),
@@ -139,7 +139,7 @@ async fn metrics_reflect_every_kind_of_event() {
     proxy.until_state("b", "down").await;
     assert_eq!(proxy.visit(rooms_on_b[0]).await, "a");
     let metrics = proxy.metrics().await;
-    assert_eq!(metrics.get(r#"roompin_pins_moved_total{to="a"}"#), Some(1.0));
+    assert_eq!(metrics.get(r#"roompin_pins_moved_total{cause="shard_down",to="a"}"#), Some(1.0));
     assert_eq!(metrics.get(r#"roompin_shard_state{shard="b",state="down"}"#), Some(1.0));
     assert!(metrics.get(r#"roompin_probe_results_total{probe="tcp",result="failed",shard="b"}"#) >= Some(1.0));
 

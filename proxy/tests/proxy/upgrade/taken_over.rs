@@ -90,7 +90,7 @@ async fn evacuation_continues_after_an_upgrade_and_its_moves_are_recorded() {
     assert_eq!(counts, [6.0, 6.0, 0.0]);
 
     let events = async || proxy.admin_request("GET", "/v1/events").await.body;
-    until("an event", async || events().await.contains("moved from a to b (evacuated or unpinned)")).await;
+    until("an event", async || events().await.contains("moved from a to b (evacuated from a draining shard)")).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

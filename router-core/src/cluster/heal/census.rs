@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::{CONFLICT_TTL, PINS_PER_MESSAGE};
 use crate::{
-    cluster::{Cluster, Lane, ReplicaId, message::Message},
+    cluster::{Cluster, ClusterEvent, Lane, ReplicaId, message::Message},
     pin::Pin,
     room::RoomKey,
     shard::{ShardId, ShardName},
@@ -125,6 +125,21 @@ impl Cluster {
         let pinned = totals.get(&pin.shard).copied().unwrap_or(0);
         let (shard, _) = totals.into_iter().filter(|(_, total)| *total > pinned).max_by_key(|(_, total)| *total)?;
         Some(shard.clone())
+    }
+
+    /// Reports a move to `winner` from each other shard that has the room's tunnels or is `pinned`.
+    pub(super) fn report_reunion(&mut self, key: RoomKey, pinned: &ShardName, winner: &ShardName) {
+        let shards = self.router.shards();
+        let id = |name: &ShardName| shards.by_name(name.as_str()).map(|shard| shard.id);
+        let Some((conflict, to)) = self.conflicts.rooms.get(&key).zip(id(winner)) else { return };
+
+        let in_use = conflict.census.tunnels.iter().filter(|(_, tunnels)| **tunnels > 0).map(|((shard, _), _)| shard);
+        let losers: BTreeSet<_> = in_use.chain([pinned]).filter(|shard| *shard != winner).collect();
+        let losers: Vec<_> = losers.into_iter().filter_map(id).collect();
+
+        for from in losers {
+            self.emit(ClusterEvent::Reunited { key, from, to });
+        }
     }
 
     /// Updates the other replicas' tunnel counts after a conflict was resolved in favour of `shard`. Counts for other

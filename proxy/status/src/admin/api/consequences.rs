@@ -43,12 +43,18 @@ pub(in crate::admin) struct ConsequencesQuery {
     order: Action,
     shard: Option<String>,
     room: Option<String>,
-    weight: Option<u16>,
+    weight: Option<String>,
 }
 
 fn refuse(preview: &mut Consequences, reason: String) {
     preview.text = format!("This will be refused, because {reason}.");
     preview.refusal = Some(reason);
+}
+
+fn refused(reason: String) -> Consequences {
+    let mut preview = Consequences::default();
+    refuse(&mut preview, reason);
+    preview
 }
 
 /// `GET /v1/consequences?order=&shard=&room=`
@@ -64,7 +70,10 @@ pub(in crate::admin) async fn show(
 
     if !matches!(order, Action::Move | Action::Unpin) {
         let shard = shard.ok_or_else(|| missing("shard=NAME"))?;
-        return Ok(Json(shard::preview(&state, &set, shard, order, weight).await));
+        return Ok(Json(match weight.as_deref().map(shards::parse_weight).transpose() {
+            Ok(weight) => shard::preview(&state, &set, shard, order, weight).await,
+            Err(reason) => refused(reason),
+        }));
     }
 
     let text = room.ok_or_else(|| missing("room=ROOM"))?;
@@ -73,6 +82,9 @@ pub(in crate::admin) async fn show(
 
     Ok(Json(if order == Action::Move {
         let to = shard.ok_or_else(|| missing("shard=NAME, the target shard"))?;
+        if view.is_none() && room.name.is_none() {
+            return Ok(Json(refused(room.absence())));
+        }
         room::preview_move(&state, &set, &room, view.as_ref(), to).await
     } else {
         room::preview_unpin(&state, &set, &room, &view.ok_or_else(|| room.not_pinned())?).await

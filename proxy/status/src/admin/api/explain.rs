@@ -1,12 +1,13 @@
-//! `GET /v1/explain`: explains a room's current or predicted placement and names the replica that owns it.
+//! `GET /v1/explain`: a room's current or predicted placement, its participants, its owner and its history.
 
 use axum::{
     Json,
     extract::{Query, State, rejection::QueryRejection},
     http::StatusCode,
 };
-use proxy_api::rooms::{CandidateView, Explanation, Owner};
-use proxy_routing::replicas::Member;
+use common::metrics::Label;
+use proxy_api::rooms::{CandidateView, Explanation, MoveView, Owner};
+use proxy_routing::{moves::Move, replicas::Member};
 use router_core::{
     cluster::{ReplicaState, owner_of},
     placement::Candidate,
@@ -26,6 +27,8 @@ use crate::admin::AdminState;
 
 /// Maximum number of placement candidates in a response.
 const MAX_CANDIDATES: usize = 10;
+/// Maximum number of moves in a response.
+const MAX_MOVES: usize = 20;
 
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
@@ -45,15 +48,28 @@ fn candidate_view(candidate: &Candidate, shards: &ShardSet, router: &Router) -> 
     })
 }
 
+fn move_view(Move { at, from, to, cause, .. }: &Move) -> MoveView {
+    MoveView {
+        at_ms: at.0,
+        from: from.to_string(),
+        to: to.to_string(),
+        cause: cause.as_str().into(),
+        why: cause.describe().into(),
+    }
+}
+
 /// `GET /v1/explain?room=`: accepts a room path such as `tenant/room`, a full meeting URL, or a room key.
 pub(in crate::admin) async fn explain(
     State(state): State<AdminState>,
     query: Result<Query<ExplainQuery>, QueryRejection>,
 ) -> Result<Json<Explanation<Preference>>, ApiError> {
     let Query(query) = query?;
-    let room = Room::resolve(&state, path_of(query.room.trim()))?.ok_or_else(|| {
+    let room = Room::resolve(&state, query.room.trim())?.ok_or_else(|| {
         ApiError::new(StatusCode::BAD_REQUEST, "room must be a room name, such as tenant/room, or a room key")
     })?;
+
+    let counts = state.routing.participants_by_replica(room.key).await;
+    let moves = state.routing.moves.of(room.key);
 
     let shards = state.routing.router.shards();
     let now = state.routing.clock.now();
@@ -73,6 +89,9 @@ pub(in crate::admin) async fn explain(
     Ok(Json(Explanation {
         key: room.key.to_string(),
         name: room.text,
+        participants: Some(counts.iter().flatten().copied().map(u64::from).sum()),
+        silent_replicas: Some(counts.iter().filter(|count| count.is_none()).count()),
+        moves: Some(moves[moves.len().saturating_sub(MAX_MOVES)..].iter().map(move_view).collect()),
         goes_to: preview.map(String::from),
         why,
         prefers,
@@ -132,24 +151,5 @@ fn why(pinned: Option<&ShardName>, target: Option<&ShardName>, candidates: &[Can
             );
             format!("pinned to {at}, which {shard}; {next}")
         }
-    }
-}
-
-/// Returns the path of a URL, or `text` unchanged if it is not a URL.
-pub fn path_of(text: &str) -> &str {
-    let Some((_, rest)) = text.split_once("://") else { return text };
-    let path = rest.split_once('/').map_or("", |(_, path)| path);
-    path.split(['?', '#']).next().unwrap_or_default().trim_end_matches('/')
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn path_is_extracted_from_meeting_url() {
-        assert_eq!(path_of("ten/room"), "ten/room");
-        assert_eq!(path_of("https://meet.example/ten/room?jwt=x#config"), "ten/room");
-        assert_eq!(path_of("https://meet.example"), "");
     }
 }

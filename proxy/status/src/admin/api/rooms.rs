@@ -1,9 +1,8 @@
 //! `/v1/rooms`: looks up, pins, moves and unpins rooms.
 
-mod copied;
+pub(in crate::admin) mod copied;
 pub(in crate::admin) mod list;
-
-use std::str::FromStr;
+mod resolve;
 
 use axum::{
     Json,
@@ -11,16 +10,17 @@ use axum::{
     http::{StatusCode, Uri},
 };
 use proxy_api::rooms::{DeleteResponse, PinOutcome, PutBody, PutResponse, RoomView};
-use proxy_base::events::{Category, Severity};
+use proxy_base::events::short_key;
 use proxy_routing::moves::Cause;
 use router_core::{
     cluster::ReplicaId,
-    room::{MAX_RAW_NAME, RoomKey, RoomName},
-    router::{Decision, PinEffect, PinView},
+    room::RoomKey,
+    router::{PinEffect, PinView},
     shard::{ShardName, ShardState},
     shard_set::ShardSet,
 };
 
+pub(super) use self::resolve::Room;
 use super::{ApiError, shards};
 use crate::admin::AdminState;
 
@@ -61,6 +61,10 @@ pub(in crate::admin) async fn put(
 
     let now = state.routing.clock.now();
     let before = state.routing.router.lookup(room.key, now);
+    // A key comes from a list or an event, so the operator means a room that was in use.
+    if before.is_none() && room.name.is_none() {
+        return Err(room.not_pinned());
+    }
     check_move(&shards, before.as_ref().map(|before| &before.pin.shard), &shard)
         .map_err(|why| ApiError::new(StatusCode::CONFLICT, why))?;
 
@@ -68,28 +72,23 @@ pub(in crate::admin) async fn put(
     let after = state.routing.router.shards();
     let to = after.by_name(shard.as_str()).ok_or_else(|| room.not_pinned())?.id;
 
-    let (tunnels_closing, from) = match outcome {
-        PinEffect::Moved { from } => (
-            state.routing.moves.record(Some(room.key), from, to, Cause::Operator),
-            after.name(from).map(ShardName::to_string),
-        ),
-        PinEffect::Found | PinEffect::Made => {
-            state.routing.metrics.decided(Decision { shard: to, outcome });
-            (state.routing.tunnels.close_room(room.key, Some(to)), None)
-        }
+    if outcome == PinEffect::Made {
+        state.routing.metrics.pin_made(to);
+    }
+    let (tunnels_closing, from) = if let PinEffect::Moved { from } = outcome {
+        (state.routing.moves.complete(room.key, from, to, Cause::Operator), after.name(from).map(ShardName::to_string))
+    } else {
+        let text = format!("an operator pinned room {} to {shard}", short_key(room.key));
+        state.routing.events.room_changed(room.key, &shard, text);
+        (state.routing.tunnels.close_room(room.key, Some(to)), None)
     };
+
     let outcome = match outcome {
         PinEffect::Found => PinOutcome::Unchanged,
         PinEffect::Made => PinOutcome::Made,
         PinEffect::Moved { .. } => PinOutcome::Moved,
     };
-
     tracing::info!(room = %room.key, %shard, outcome = outcome.as_str(), tunnels_closing, "an operator pinned a room");
-    let action = match &from {
-        Some(from) => format!("moved room {} from {from} to {shard}", short_key(room.key)),
-        None => format!("pinned room {} to {shard}", short_key(room.key)),
-    };
-    state.routing.events.record(Category::Order, Severity::Info, Some(&shard), format!("an operator {action}"));
 
     let view = state.routing.router.lookup(room.key, now).ok_or_else(|| room.not_pinned())?;
     Ok(Json(PutResponse { outcome, from, tunnels_closing, room: room_view(room.key, &view, &state) }))
@@ -134,103 +133,7 @@ pub(in crate::admin) async fn delete(
 
     tracing::info!(room = %room.key, shard = %before.pin.shard, tunnels_closing, "an operator unpinned a room");
     let text = format!("an operator unpinned room {} from {}", short_key(room.key), before.pin.shard);
-    state.routing.events.record(Category::Order, Severity::Info, Some(&before.pin.shard), text);
+    state.routing.events.room_changed(room.key, &before.pin.shard, text);
 
     Ok(Json(DeleteResponse { key: room.key.to_string(), shard: before.pin.shard.into(), tunnels_closing }))
-}
-
-/// Returns a prefix of the key that is long enough to distinguish rooms and to search for one.
-fn short_key(key: RoomKey) -> String {
-    let mut text = key.to_string();
-    text.truncate(8);
-    text
-}
-
-/// A room identified by a request path or query parameter.
-pub(super) struct Room {
-    pub(super) key: RoomKey,
-    /// The normalised room name, or the key if the name is unknown.
-    pub(super) text: String,
-    /// The room name, or `None` if only the key is known.
-    pub(super) name: Option<RoomName>,
-}
-
-impl Room {
-    /// Parses the room from `/v1/rooms/room`, `/v1/rooms/tenant/room`, or a path with a key of 32 hexadecimal digits.
-    fn from_uri(state: &AdminState, uri: &Uri) -> Result<Self, ApiError> {
-        // Use the raw path: in `a%2Fb` the slash is part of the room name, while in `a/b` it separates tenant and room.
-        let text = uri.path().strip_prefix("/v1/rooms/").unwrap_or_default();
-        Self::resolve(state, text)?
-            .ok_or_else(|| ApiError::new(StatusCode::BAD_REQUEST, "the room name is missing at the end of the path"))
-    }
-
-    /// Resolves a room path or key. Returns `None` if the name is empty after normalisation.
-    ///
-    /// Some applications use MD5 sums as room names, so text that looks like a key is treated as one only if a pin with
-    /// that key exists.
-    pub(super) fn resolve(state: &AdminState, text: &str) -> Result<Option<Self>, ApiError> {
-        if text.len() > 2 * MAX_RAW_NAME {
-            return Err(ApiError::new(
-                StatusCode::URI_TOO_LONG,
-                format!("a room name must not exceed {MAX_RAW_NAME} bytes"),
-            ));
-        }
-
-        let pinned_key = RoomKey::from_str(text)
-            .ok()
-            .filter(|&key| state.routing.router.lookup(key, state.routing.clock.now()).is_some());
-        if let Some(key) = pinned_key {
-            return Ok(Some(Self { key, text: text.into(), name: None }));
-        }
-
-        let name = Self::name_in(state, text);
-        if name.room().is_empty() {
-            return Ok(None);
-        }
-
-        let key = state.routing.likeliest_key(&name);
-        let is_pinned = state.routing.router.lookup(key, state.routing.clock.now()).is_some();
-        match Self::with_short_key(state, text)[..] {
-            [key] if !is_pinned => Ok(Some(Self { key, text: key.to_string(), name: None })),
-            [_, _, ..] if !is_pinned => {
-                Err(ApiError::new(StatusCode::CONFLICT, format!("several keys start with {text}; use the whole key")))
-            }
-            _ => Ok(Some(Self { key, text: name.to_string(), name: Some(name) })),
-        }
-    }
-
-    /// Takes `text` literally if such a room is pinned, and otherwise also accepts a link or a JID.
-    fn name_in(state: &AdminState, text: &str) -> RoomName {
-        let parse = |path: &str| {
-            let (tenant, room) = path.rsplit_once('/').unwrap_or(("", path));
-            RoomName::new(tenant, room)
-        };
-
-        let (routing, literal) = (&state.routing, parse(text));
-        if routing.router.lookup(routing.likeliest_key(&literal), routing.clock.now()).is_some() {
-            return literal;
-        }
-
-        let settings = state.settings.load();
-        let domain = settings.jitsi.as_ref().map(|jitsi| jitsi.domain.as_str());
-        copied::room_path(text, domain).as_deref().map_or(literal, parse)
-    }
-
-    /// Returns the keys of the pinned rooms that start with `text`, the 8-digit short key that the status page and the
-    /// events show.
-    fn with_short_key(state: &AdminState, text: &str) -> Vec<RoomKey> {
-        let mut keys = Vec::new();
-        let Ok(lowest) = RoomKey::from_str(&format!("{text}{:024}", 0)) else { return keys };
-
-        state.routing.router.for_each_pin_of(lowest.group(), state.routing.clock.now(), |key, _| {
-            keys.extend((key.0 >> 96 == lowest.0 >> 96).then_some(key));
-        });
-        keys
-    }
-
-    pub(super) fn not_pinned(&self) -> ApiError {
-        let message =
-            format!("room {:?} (key {}) is not pinned here; it has had no recent requests", self.text, self.key);
-        ApiError::new(StatusCode::NOT_FOUND, message)
-    }
 }

@@ -12,7 +12,7 @@ use axum::{
 };
 use proxy_api::shards::{AgentView, MeetingCheck, ShardList, ShardView, WeightBody};
 use proxy_base::events::{Category, Severity};
-use proxy_routing::metrics::Direction;
+use proxy_routing::{metrics::Direction, participants::Participants};
 use router_core::{
     agent_check::{AgentAdmin, AgentWeight, MAX_WEIGHT},
     registry::ShardInput,
@@ -31,11 +31,11 @@ use crate::{
 };
 
 fn shard_view(state: &AdminState, shard: &Shard) -> ShardView {
-    view_with_tunnels(state, shard, state.routing.tunnels.open_on(shard.id))
+    view_with_counts(state, shard, state.routing.tunnels.open_on(shard.id), &state.routing.participants())
 }
 
-/// Like [`shard_view`], for a caller that has already counted this replica's tunnels to the shard.
-fn view_with_tunnels(state: &AdminState, shard: &Shard, tunnels: usize) -> ShardView {
+/// Like [`shard_view`], for a caller that has already counted this replica's tunnels and all participants.
+fn view_with_counts(state: &AdminState, shard: &Shard, tunnels: usize, participants: &Participants) -> ShardView {
     let counters = state.routing.metrics.shard(shard.id);
     let recent = counters.recent_status();
     let evacuation = state.evacuations.state(&shard.name);
@@ -71,6 +71,7 @@ fn view_with_tunnels(state: &AdminState, shard: &Shard, tunnels: usize) -> Shard
         },
         save_error: None,
         rooms: Some(state.routing.router.rooms_on(shard.id).into()),
+        participants: participants.on(&shard.name),
         tunnels: Some(tunnels as u64),
         tunnels_in_cluster: Some(tunnels_in_cluster(state, shard).unwrap_or(tunnels) as u64),
         queued: counters.queued.get(),
@@ -106,9 +107,10 @@ fn agent_view(report: &ReportedAgentState) -> AgentView {
     AgentView { weight, admin: admin.map(String::from), down: report.down.clone() }
 }
 
-/// Returns the number of open tunnels to a shard, summed over all replicas. The count is at most one second old.
+/// Returns a shard's participants on all replicas. While their number is unknown, its tunnels serve as an estimate.
 pub(super) fn participants_on(state: &AdminState, shard: &Shard) -> usize {
-    tunnels_in_cluster(state, shard).unwrap_or_else(|| state.routing.tunnels.open_on(shard.id))
+    let participants = state.routing.participants().on(&shard.name).and_then(|count| count.try_into().ok());
+    participants.or_else(|| tunnels_in_cluster(state, shard)).unwrap_or_default()
 }
 
 /// Returns the number of open tunnels to a shard on all replicas, or `None` if this replica runs standalone.
@@ -121,7 +123,9 @@ fn tunnels_in_cluster(state: &AdminState, shard: &Shard) -> Option<usize> {
 pub(in crate::admin) async fn list(State(state): State<AdminState>) -> Json<ShardList> {
     let shards = state.routing.router.shards();
     let open = state.routing.tunnels.open_by_shard();
-    let view = |shard: &Shard| view_with_tunnels(&state, shard, open.get(&shard.id).copied().unwrap_or(0));
+    let participants = state.routing.participants();
+    let view =
+        |shard: &Shard| view_with_counts(&state, shard, open.get(&shard.id).copied().unwrap_or(0), &participants);
     Json(ShardList { shards: Some(shards.iter().map(view).collect()) })
 }
 
@@ -225,15 +229,18 @@ pub(super) fn successors<'a>(shards: &'a ShardSet, shard: &Shard) -> Vec<&'a Sha
 pub(in crate::admin) async fn put_weight(
     State(state): State<AdminState>,
     Path(name): Path<String>,
-    body: Result<Json<WeightBody>, JsonRejection>,
+    body: Result<Json<WeightBody<serde_json::Value>>, JsonRejection>,
 ) -> Result<Json<ShardView>, ApiError> {
     let Json(WeightBody { weight }) = body.map_err(|error| ApiError::invalid_body(&error, r#"{"weight": 100}"#))?;
-    if weight > MAX_WEIGHT {
-        let message = format!("weight must be 0 to {MAX_WEIGHT}, not {weight}");
-        return Err(ApiError::new(StatusCode::UNPROCESSABLE_ENTITY, message));
-    }
+    let weight =
+        parse_weight(&weight.to_string()).map_err(|why| ApiError::new(StatusCode::UNPROCESSABLE_ENTITY, why))?;
 
     set_weight(&state, &name, Some(weight)).await
+}
+
+pub(super) fn parse_weight(text: &str) -> Result<u16, String> {
+    let weight = text.parse().ok().filter(|weight| *weight <= MAX_WEIGHT);
+    weight.ok_or_else(|| format!("the weight must be a whole number from 0 to {MAX_WEIGHT}, not {text}"))
 }
 
 /// `DELETE /v1/shards/{name}/weight`: restores the configured weight.

@@ -18,10 +18,10 @@ async fn consequences_preview_operator_actions() {
     let (status, drain) = preview("order=drain&shard=a").await;
     let text = drain["text"].as_str().unwrap();
     assert_eq!((status, &drain["rooms"], &drain["people"]), (200, &json!(2), &json!(3)), "{drain}");
-    assert!(text.contains("2 rooms with 3 tunnels stay there until they end"), "{text}");
+    assert!(text.contains("2 rooms with 3 participants stay there until they end"), "{text}");
     assert!(!text.contains("refused"), "{text}");
     let down = preview("order=down&shard=a").await.1;
-    assert!(down["text"].as_str().unwrap().contains("3 tunnels are closed"), "{down}");
+    assert!(down["text"].as_str().unwrap().contains("3 participants are disconnected"), "{down}");
     let empty = preview("order=drain&shard=c").await.1;
     assert!(empty["text"].as_str().unwrap().contains("It is empty now"), "{empty}");
     for shard in ["b", "c"] {
@@ -35,12 +35,15 @@ async fn consequences_preview_operator_actions() {
     assert!(refused["text"].as_str().unwrap().contains("will be refused"), "{refused}");
     admin.post("/v1/shards/b/ready").await;
     let moved = preview("order=move&room=StandUp&shard=b").await.1;
-    assert!(moved["text"].as_str().unwrap().starts_with("The room moves from a to b. 3 tunnels are closed"), "{moved}");
+    assert!(
+        moved["text"].as_str().unwrap().starts_with("The room moves from a to b. 3 participants are disconnected"),
+        "{moved}"
+    );
     for preview in [moved, preview("order=evacuate&shard=a").await.1, preview("order=down&shard=a").await.1] {
         assert!(preview["text"].as_str().unwrap().contains("loses its password"), "{preview}");
     }
     let unpin = preview("order=unpin&room=retro").await.1;
-    assert!(unpin["text"].as_str().unwrap().contains("no open WebSocket"), "{unpin}");
+    assert!(unpin["text"].as_str().unwrap().contains("no participants"), "{unpin}");
 
     assert_error(&preview("order=unpin&room=nobody").await, 404, "not pinned");
     assert_error(&preview("order=drain").await, 400, "shard=NAME");
@@ -141,7 +144,11 @@ async fn weight_override_is_set_and_reset() {
     assert!(preview("&weight=0").await["text"].as_str().unwrap().contains("no new room"));
     let shard = admin.delete("/v1/shards/a/weight").await.1;
     assert_eq!((&shard["weight"], &shard["operator_weight"]), (&configured, &json!(null)), "{shard}");
-    assert_error(&admin.put("/v1/shards/a/weight", "{\"weight\":257}").await, 422, "0 to 256");
+    for weight in ["257", "300", "70000", "-1", "1.5", "true"] {
+        let message = format!("the weight must be a whole number from 0 to 256, not {weight}");
+        assert_error(&admin.put("/v1/shards/a/weight", &format!("{{\"weight\":{weight}}}")).await, 422, &message);
+        assert_eq!(preview(&format!("&weight={weight}")).await["refusal"], json!(message));
+    }
     assert_error(&admin.put("/v1/shards/z/weight", "{\"weight\":1}").await, 404, "known shards: a, b, c");
 }
 
@@ -154,19 +161,17 @@ async fn operator_actions_are_recorded_as_events() {
     admin.delete("/v1/rooms/standup").await;
     let (status, list) = admin.get("/v1/events").await;
     // A timer adds the summary of the moves, at any point.
-    let is_summary = |event: &&Value| event["text"].as_str().unwrap().starts_with("1 room moved");
+    let is_summary = |event: &&Value| event["text"].as_str().unwrap().starts_with("room ");
     let events: Vec<_> = list["events"].as_array().unwrap().iter().filter(|event| !is_summary(event)).collect();
     let texts: Vec<_> = events.iter().map(|event| event["text"].as_str().unwrap()).collect();
-    assert_eq!((status, texts.len()), (200, 5), "{texts:?}");
+    assert_eq!((status, texts.len()), (200, 4), "{texts:?}");
     assert!(texts[0].contains("draining"), "the state change comes first: {texts:?}");
     assert_eq!(texts[1], "an operator requested drain for a");
-    for (text, fragments) in
-        texts[2..].iter().zip([["pinned room", "to b"], ["from b", "to c"], ["unpinned room", "from c"]])
-    {
+    for (text, fragments) in texts[2..].iter().zip([["pinned room", "to b"], ["unpinned room", "from c"]]) {
         assert!(fragments.iter().all(|fragment| text.contains(fragment)), "{text}");
     }
     assert!(!texts.iter().any(|text| text.contains("standup")), "names are not kept: {texts:?}");
-    let last = events[4]["id"].as_u64().unwrap();
+    let last = events[3]["id"].as_u64().unwrap();
     assert_eq!(admin.get(&format!("/v1/events?after={}", last - 1)).await.1["events"][0]["id"], last);
 }
 

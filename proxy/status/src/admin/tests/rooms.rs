@@ -110,6 +110,35 @@ async fn put_creates_keeps_or_moves_pin() {
 }
 
 #[tokio::test]
+async fn key_of_an_ended_room_is_not_taken_for_a_name() {
+    let admin = start().await;
+    let to_b = "{\"shard\":\"b\"}";
+    let quiet = admin.pin("", "quiet", "a");
+    let moved = admin.pin("", "moved", "a");
+    admin.put("/v1/rooms/moved", to_b).await;
+    assert!(admin.router.unpin(quiet, admin.clock.now()) && admin.router.unpin(moved, admin.clock.now()));
+
+    for (key, digits) in [(quiet.to_string(), 32), (moved.to_string(), 32), (moved.to_string(), 8)] {
+        let room = &key[..digits];
+        let path = format!("/v1/rooms/{room}");
+        for response in [admin.put(&path, to_b).await, admin.delete(&path).await, admin.get(&path).await] {
+            assert_error(&response, 404, "the room has ended");
+        }
+
+        let preview = admin.get(&format!("/v1/consequences?order=move&shard=b&room={room}")).await.1;
+        assert!(preview["refusal"].as_str().unwrap().starts_with("the room has ended"), "{preview}");
+        assert_eq!(admin.get(&format!("/v1/explain?room={room}")).await.1["key"], json!(key));
+    }
+    assert_eq!(admin.router.len(), 0);
+
+    let md5 = "d41d8cd98f00b204e9800998ecf8427e";
+    for (path, name) in [(format!("/{md5}"), md5), ("12345678".into(), "12345678")] {
+        let key = KeyHasher::default().key(&RoomName::new("", name)).to_string();
+        assert_eq!(admin.put(&format!("/v1/rooms/{path}"), to_b).await.1["room"]["key"], json!(key), "{path}");
+    }
+}
+
+#[tokio::test]
 async fn put_refuses_shards_that_accept_no_rooms() {
     let admin = start().await;
     assert_error(&admin.put("/v1/rooms/x", "{\"shard\":\"z\"}").await, 422, "known shards: a, b, c");
@@ -164,6 +193,8 @@ async fn search_matches_only_names_and_key_prefixes() {
     };
     // The full name matches in any encoding, even if this replica does not know the name.
     assert_eq!(find("search=Room%2531%2537").await, [keys[17]]);
+    let link = "search=https%3A%2F%2Fmeet.example%2FRoom17%2F%3Fjwt%3D";
+    assert_eq!(find(&format!("{link}{}%23config.x%3D1", "t".repeat(5_000))).await, [keys[17]]);
     // A substring matches only rooms that have a tunnel.
     assert_eq!(find("search=ROOM").await, sorted(vec![keys[3], keys[4]]));
     assert_eq!(find("search=ROOM&shard=a").await, [keys[4]]);
@@ -190,6 +221,8 @@ async fn pagination_works_in_every_sort_order() {
         loop {
             let (status, page) = admin.get(&format!("/v1/rooms?sort={sort}&limit=10{after}")).await;
             assert_eq!((status, &page["total"]), (200, &json!(25)), "{page}");
+            let is_counted = sort != "key" || seen.is_empty();
+            assert_eq!(page["offset"], json!(is_counted.then_some(seen.len())), "{sort}");
             for room in page["rooms"].as_array().unwrap() {
                 seen.push(room["key"].as_str().unwrap().to_owned());
                 tunnels.push(room["tunnels"].as_u64().unwrap());

@@ -20,7 +20,7 @@ use router_core::{
 };
 use serde::Deserialize;
 
-use super::{Room, room_view};
+use super::{Room, copied::path_of, room_view};
 use crate::admin::{
     AdminState,
     api::{ApiError, shards},
@@ -115,7 +115,7 @@ pub(in crate::admin) async fn list(
     if !(1..=MAX_LIMIT).contains(&limit) {
         return Err(ApiError::new(StatusCode::BAD_REQUEST, format!("limit must be a number from 1 to {MAX_LIMIT}")));
     }
-    if query.search.as_ref().is_some_and(|text| text.len() > MAX_SEARCH_BYTES) {
+    if query.search.as_ref().is_some_and(|text| path_of(text).len() > MAX_SEARCH_BYTES) {
         return Err(ApiError::new(StatusCode::BAD_REQUEST, format!("search must not exceed {MAX_SEARCH_BYTES} bytes")));
     }
 
@@ -145,8 +145,8 @@ pub(in crate::admin) async fn list(
     Ok(Json(list))
 }
 
-/// A room search. It matches the room with exactly this name, rooms whose key starts with the text, and rooms whose
-/// name is known to this replica and contains the text.
+/// A room search. It matches the room with exactly this name or URL, rooms whose key starts with the text, and rooms
+/// whose name is known to this replica and contains the text.
 struct Search {
     keys: HashSet<RoomKey>,
     /// Key prefix and its length in bits.
@@ -191,6 +191,7 @@ fn page(
 ) -> RoomList {
     let mut first = BinaryHeap::with_capacity(limit);
     let mut total = 0;
+    let mut offset = 0;
     let more = Cell::new(false);
     let now = state.routing.clock.now();
 
@@ -202,6 +203,7 @@ fn page(
 
         let cursor = PageCursor { rank: sort.rank(&view), key };
         if after.is_some_and(|after| cursor <= after) {
+            offset += 1;
             return;
         }
         if first.len() < limit {
@@ -233,5 +235,10 @@ fn page(
     let next = if more.get() { cursors.last().map(PageCursor::to_string) } else { None };
     // Look each room up again, and omit pins that were removed since the scan.
     let view = |&PageCursor { key, .. }: &PageCursor| Some(room_view(key, &router.lookup(key, now)?, state));
-    RoomList { rooms: cursors.iter().filter_map(view).collect(), total: known_total.unwrap_or(total), next }
+    RoomList {
+        rooms: cursors.iter().filter_map(view).collect(),
+        total: known_total.unwrap_or(total),
+        offset: known_total.is_none().then_some(offset),
+        next,
+    }
 }

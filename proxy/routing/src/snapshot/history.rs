@@ -1,0 +1,26 @@
+//! Persists the history of moves, in `<snapshot.path>.moves`.
+
+use std::{fs, io, path::Path};
+
+use super::file;
+use crate::moves::{Move, Moves, Serial};
+
+const SUFFIX: &str = "moves";
+
+/// Writes the file if moves were added after `saved`, and updates `saved`. This function blocks.
+pub(super) fn save(snapshot: &Path, moves: &Moves, saved: &mut Serial) -> io::Result<()> {
+    if moves.after(*saved, 1).is_none() {
+        return Ok(());
+    }
+
+    let (last, all) = moves.after(0, usize::MAX).unwrap_or_default();
+    file::replace(&file::with_suffix(snapshot, SUFFIX), &serde_json::to_vec(&all)?)?;
+    *saved = last;
+    Ok(())
+}
+
+/// Adds the file's moves to the history. A missing or damaged file counts as empty. This function blocks.
+pub fn restore(snapshot: &Path, moves: &Moves) {
+    let content = fs::read(file::with_suffix(snapshot, SUFFIX)).unwrap_or_default();
+    moves.merge(Move::read_all(serde_json::from_slice(&content).unwrap_or_default()));
+}
