@@ -60,7 +60,7 @@ where
 /// Fails if the request fails or times out.
 pub async fn read<T>(what: &str, read: impl Future<Output = kube::Result<T>>) -> Result<T, Error> {
     match tokio::time::timeout(TIMEOUT, read).await {
-        Ok(result) => result.map_err(|source| Error::Api { what: what.to_owned(), source: Box::new(source) }),
+        Ok(result) => result.map_err(|cause| Error::Api { what: what.to_owned(), cause: Box::new(cause) }),
         Err(_) => Err(Error::Slow(what.to_owned())),
     }
 }
@@ -75,7 +75,7 @@ pub async fn write<T>(
     write: impl Future<Output = kube::Result<T>>,
 ) -> Result<T, Error> {
     match leadership.write(TIMEOUT, write).await {
-        Ok(result) => result.map_err(|source| Error::Api { what: what.to_owned(), source: Box::new(source) }),
+        Ok(result) => result.map_err(|cause| Error::Api { what: what.to_owned(), cause: Box::new(cause) }),
         Err(source) => Err(Error::Refused { what: what.to_owned(), source }),
     }
 }

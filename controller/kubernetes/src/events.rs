@@ -10,7 +10,7 @@ use kube::{
     runtime::events::{Event, EventType, Recorder, Reporter},
 };
 
-use crate::{lease::Leadership, metrics::Metrics};
+use crate::{kube_client::describe, lease::Leadership, metrics::Metrics};
 
 /// Publisher of Kubernetes events.
 #[derive(Clone)]
@@ -31,15 +31,13 @@ impl Events {
     /// Logs the notes and publishes each as an event on the object `about`.
     pub async fn publish(&self, about: &ObjectReference, notes: &[Note]) {
         for note in notes {
-            tracing::info!(
-                object = format!("{}/{}", about.kind.as_deref().unwrap_or(""), about.name.as_deref().unwrap_or("")),
-                reason = note.reason,
-                "{}",
-                note.text
-            );
+            let object = format!("{}/{}", about.kind.as_deref().unwrap_or(""), about.name.as_deref().unwrap_or(""));
             self.metrics.count_recording(note.reason);
             if note.warning {
+                tracing::warn!(object, reason = note.reason, "{}", note.text);
                 self.metrics.warned(note.reason);
+            } else {
+                tracing::info!(object, reason = note.reason, "{}", note.text);
             }
 
             let event = Event {
@@ -56,7 +54,9 @@ impl Events {
             let published = self.leadership.write(Duration::from_secs(5), self.recorder.publish(&event, about)).await;
             match published {
                 Ok(Ok(())) => {}
-                Ok(Err(error)) => tracing::warn!(%error, reason = note.reason, "failed to publish event"),
+                Ok(Err(error)) => {
+                    tracing::warn!(error = describe(&error), reason = note.reason, "failed to publish event");
+                }
                 Err(error) => tracing::warn!(%error, reason = note.reason, "failed to publish event"),
             }
         }

@@ -4,7 +4,7 @@ pub mod cache;
 pub mod reader;
 pub mod watch;
 
-use std::time::Duration;
+use std::{error::Error, iter, time::Duration};
 
 use common::error::error_chain;
 use kube::{Client, Config, client::ClientBuilder};
@@ -29,4 +29,40 @@ pub fn new(mut config: Config) -> kube::Result<Client> {
         move |error: BoxError| BoxError::from(format!("request to {address} failed: {}", error_chain(&*error)));
 
     Ok(ClientBuilder::try_from(config)?.with_layer(&MapErrLayer::new(explain)).build())
+}
+
+/// Formats an error with its causes. kube displays a response of the API server with a dump of all its fields, of which
+/// this keeps the message and the status code.
+#[must_use]
+pub fn describe(error: &(dyn Error + 'static)) -> String {
+    let mut text = error_chain(error);
+    for cause in iter::successors(Some(error), |&cause| cause.source()) {
+        if let Some(kube::Error::Api(status)) = cause.downcast_ref::<kube::Error>() {
+            text = text.replace(&cause.to_string(), &format!("{} (status {})", status.message, status.code));
+        }
+    }
+    text
+}
+
+#[cfg(test)]
+mod tests {
+    use kube::{core::Status, runtime::watcher};
+
+    use super::*;
+    use crate::apply;
+
+    #[test]
+    fn refusal_is_described_by_its_message_and_status_code() {
+        let status =
+            Status { message: "pods is forbidden".into(), reason: "Forbidden".into(), code: 403, ..Status::default() };
+        let refusal = || kube::Error::Api(Box::new(status.clone()));
+        let write = apply::Error::Api { what: "create a pod".into(), cause: Box::new(refusal()) };
+
+        assert_eq!(write.to_string(), "create a pod: pods is forbidden (status 403)");
+        assert_eq!(describe(&write), write.to_string());
+        assert_eq!(
+            describe(&watcher::Error::InitialListFailed(refusal())),
+            "failed to perform initial object list: pods is forbidden (status 403)"
+        );
+    }
 }

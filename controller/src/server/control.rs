@@ -2,12 +2,12 @@
 
 use std::{fmt::Debug, future::ready, pin::pin, sync::Arc, time::Duration};
 
-use common::error::error_chain;
 use controller_api::{Jitsi, JitsiShard, Phase};
 use controller_kubernetes::{
     apply::scoped,
     kube_client::{
         cache::WatchCache,
+        describe,
         watch::{RetryDelay, is_expired},
     },
     lease::Leadership,
@@ -324,7 +324,7 @@ fn log_result<K: Debug>(controller: &str, result: Result<(K, Action), controller
         Err(controller::Error::ReconcilerFailed(Error::Apply(error), object)) if error.is_conflict() => {
             tracing::debug!(%object, %error, "write conflict, retrying");
         }
-        Err(error) => tracing::warn!(error = error_chain(&error), controller, "reconcile or watch failed, retrying"),
+        Err(error) => tracing::warn!(error = describe(&error), controller, "reconcile or watch failed, retrying"),
     }
 }
 

@@ -2,11 +2,14 @@
 
 use std::{fmt::Debug, time::Duration};
 
-use common::{backoff::Backoff, error::error_chain};
+use common::backoff::Backoff;
 use controller_api::{JITSI_LABEL, Jitsi, JitsiShard, SHARD_LABEL};
 use controller_kubernetes::{
     apply::{ownership, scoped},
-    kube_client::cache::{WatchCache, plural},
+    kube_client::{
+        cache::{WatchCache, plural},
+        describe,
+    },
     reconcile::Context,
 };
 use controller_objects::{build, validate};
@@ -129,7 +132,7 @@ impl Watches<'_> {
                 }
                 Err(error) => {
                     failures.inc();
-                    tracing::warn!(error = error_chain(&error), resource, "watch failed, retrying");
+                    tracing::warn!(error = describe(&error), resource, "watch failed, retrying");
                 }
                 Ok(()) => {}
             }

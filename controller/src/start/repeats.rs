@@ -14,9 +14,9 @@ use tracing_subscriber::{Layer, layer::Context};
 const SUMMARY_INTERVAL: Duration = Duration::from_secs(60);
 /// Maximum number of distinct log lines whose repeats are counted. Any further line is logged every time it occurs.
 const MAX_LINES: usize = 1024;
-/// Log target under which kube logs each failed request, without the address or the cause. These lines are redundant,
+/// Log targets under which kube logs each failed request, without its cause or as a dump. These lines are redundant,
 /// because the code that sent the request receives the complete error and logs it.
-const KUBE_REQUESTS: &str = "kube_client::client::builder";
+const KUBE_TARGETS: [&str; 2] = ["kube_client::client::builder", "kube_runtime::watcher"];
 
 /// A log filter that passes the first occurrence of a warning or error, and counts identical ones.
 #[derive(Clone, Default)]
@@ -31,21 +31,12 @@ impl Repeats {
         }
     }
 
-    /// Logs and resets the repeat counts. A line that was not repeated is no longer tracked, so its next occurrence is
-    /// logged.
+    /// Logs the counts, and forgets the lines, so that each is logged again if its cause lasts. A count is not a
+    /// warning, because its cause may have ended long ago.
     pub(super) fn summarise(&self) {
-        let repeated: Vec<_> = {
-            let mut counts = self.counts();
-            counts.retain(|_, count| *count > 0);
-            counts.iter_mut().map(|(line, count)| (line.clone(), std::mem::take(count))).collect()
-        };
-
-        for ((level, line), count) in repeated {
-            if level == Level::ERROR {
-                tracing::error!(count, "repeated: {line}");
-            } else {
-                tracing::warn!(count, "repeated: {line}");
-            }
+        let counts = std::mem::take(&mut *self.counts());
+        for ((_, line), count) in counts.into_iter().filter(|(_, count)| *count > 0) {
+            tracing::info!(count, "repeated: {line}");
         }
     }
 
@@ -58,10 +49,10 @@ impl<S: Subscriber> Layer<S> for Repeats {
     fn event_enabled(&self, event: &Event<'_>, _: Context<'_, S>) -> bool {
         let level = *event.metadata().level();
         let target = event.metadata().target();
-        if level > Level::WARN || target == module_path!() {
+        if level > Level::WARN {
             return true;
         }
-        if target == KUBE_REQUESTS {
+        if KUBE_TARGETS.contains(&target) {
             return false;
         }
 
@@ -94,7 +85,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn identical_warnings_are_logged_once_and_then_counted() {
+    fn identical_warnings_are_counted_and_logged_only_when_they_occur() {
         let file = tempfile::NamedTempFile::new().unwrap();
         let repeats = Repeats::default();
         let format = tracing_subscriber::fmt().without_time().with_target(false).with_ansi(false);
@@ -108,8 +99,6 @@ mod tests {
             repeats.summarise();
             fail("refused");
             repeats.summarise();
-            repeats.summarise();
-            fail("refused");
         });
         let log = std::fs::read_to_string(file.path()).unwrap();
         let expected = [
@@ -117,8 +106,7 @@ mod tests {
             r#"WARN watch failed error="timeout""#,
             "INFO applied",
             "INFO applied",
-            r#"WARN repeated: watch failed error="refused" count=2"#,
-            r#"WARN repeated: watch failed error="refused" count=1"#,
+            r#"INFO repeated: watch failed error="refused" count=2"#,
             r#"WARN watch failed error="refused""#,
         ];
         assert_eq!(log.lines().map(str::trim).collect::<Vec<_>>(), expected);

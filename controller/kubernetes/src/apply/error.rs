@@ -2,19 +2,18 @@
 
 use kube::core::Status;
 
-use crate::lease::Refused;
+use crate::{kube_client::describe, lease::Refused};
 
 /// A failed request to the API server.
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
     /// The API server returned an error, or the connection failed.
-    #[error("{what}: {source}")]
+    #[error("{what}: {}", describe(&**.cause))]
     Api {
         /// The operation that failed.
         what: String,
-        /// The error from the client.
-        #[source]
-        source: Box<kube::Error>,
+        /// The error from the client. It is not a `source`, because the message already describes it.
+        cause: Box<kube::Error>,
     },
     /// A write timed out, or was not sent because this replica is not the leader.
     #[error("{what}: {source}")]
@@ -63,7 +62,7 @@ impl Error {
     #[must_use]
     pub fn answer(&self) -> Option<&Status> {
         match self {
-            Self::Api { source, .. } => match &**source {
+            Self::Api { cause, .. } => match &**cause {
                 kube::Error::Api(status) => Some(status),
                 _ => None,
             },

@@ -2,7 +2,6 @@
 
 use std::{fmt::Debug, future::ready, time::Duration};
 
-use common::error::error_chain;
 use futures_util::{Stream, StreamExt, stream};
 use kube::{
     Api, Resource,
@@ -61,7 +60,7 @@ where
 
     let update = events.for_each(|event| {
         if let Err(error) = event {
-            tracing::warn!(error = error_chain(&error), resource = &*K::plural(&()), "watch failed, retrying");
+            tracing::warn!(error = super::describe(&error), resource = &*K::plural(&()), "watch failed, retrying");
         }
         ready(())
     });

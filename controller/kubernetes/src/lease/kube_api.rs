@@ -18,6 +18,7 @@ use super::{
     elector::LeaseApi,
     machine::{Found, Record, WriteFailure},
 };
+use crate::kube_client::describe;
 
 /// Client for one named `Lease` object.
 pub struct KubeLease {
@@ -63,7 +64,7 @@ impl LeaseApi for KubeLease {
         match self.api.get_opt(&self.name).await {
             Ok(Some(lease)) => self.found(lease).map(Some),
             Ok(None) => Ok(None),
-            Err(error) => Err(error.to_string()),
+            Err(error) => Err(describe(&error)),
         }
     }
 
@@ -96,7 +97,7 @@ impl LeaseApi for KubeLease {
             {
                 Err((WriteFailure::Conflict, status.message))
             }
-            Err(error) => Err((WriteFailure::Unknown, error.to_string())),
+            Err(error) => Err((WriteFailure::Unknown, describe(&error))),
         }
     }
 }

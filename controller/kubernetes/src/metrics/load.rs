@@ -34,6 +34,8 @@ common::metrics! {
         stalled: IntGaugeVec = "roompin_controller_stalled" ["namespace", "kind", "name", "reason"],
         /// 1 for each Jitsi on which people cannot meet, with the reason from its failing condition.
         critical: IntGaugeVec = "roompin_controller_jitsi_critical" ["namespace", "jitsi", "reason"],
+        /// 1 if a condition of the Jitsi is true, and 0 if not. Some conditions are present only while they are true.
+        conditions: IntGaugeVec = "roompin_controller_jitsi_condition" ["namespace", "jitsi", "condition"],
     }
 }
 
@@ -43,6 +45,7 @@ impl LoadMetrics {
         let shards = [&self.participants, &self.conferences, &self.calls];
         shards.into_iter().chain([&self.visitors, &self.desired, &self.stalled]).for_each(IntGaugeVec::reset);
         self.critical.reset();
+        self.conditions.reset();
         self.stress.reset();
 
         sample.stalled.iter().for_each(|labels| self.stalled.with_label_values(labels).set(1));
@@ -61,6 +64,11 @@ impl LoadMetrics {
         for (labels @ [namespace, name], status) in &sample.jitsis {
             if let Some(reason) = critical_reason(status) {
                 self.critical.with_label_values(&[namespace.as_str(), name, reason]).set(1);
+            }
+
+            for condition in &status.conditions {
+                let series = self.conditions.with_label_values(&[namespace, name, &condition.type_]);
+                series.set((condition.status == "True").into());
             }
 
             let autoscaling = status.autoscaling.as_ref();

@@ -6,9 +6,9 @@ use crate::apply;
 
 impl From<apply::Error> for Refusal {
     fn from(error: apply::Error) -> Self {
-        let apply::Error::Api { source, .. } = &error else { return Self::Unavailable(error.to_string()) };
+        let apply::Error::Api { cause, .. } = &error else { return Self::Unavailable(error.to_string()) };
 
-        match &**source {
+        match &**cause {
             kube::Error::Api(status) if status.is_not_found() => Self::NotFound(status.message.clone()),
             kube::Error::Api(status) if owners(status).is_some() => {
                 let managers = owners(status).unwrap_or_default();

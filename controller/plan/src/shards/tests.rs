@@ -98,7 +98,7 @@ fn drain_is_cancelled_before_a_shard_is_created() {
         // A shard that is being deleted cannot be reactivated.
         (2, "0 1,drains,deleting", "Create(2)"),
         // A brief failure starts no drain, and cancels one only if nothing else works.
-        (2, "0,broken 1 2,drains", "x-2 to finish draining, x-0 to be ready"),
+        (2, "0,broken 1 2,drains", "x-2 to finish draining, and for x-0 to be ready"),
         (1, "0,broken 1,drains", "Undrain(x-1)"),
         (1, "0,broken 1", "x-0 to be ready before x-1 drains"),
     ]);
@@ -208,12 +208,12 @@ fn jitsi_status_includes_what_its_shards_are_waiting_for() {
     let check = |shards: &[Shard], expected: &str| {
         assert_eq!(summarize(DesiredShards { shards: shards.len(), ..DesiredShards::default() }, shards), expected);
     };
-    check(&[shard("0"), waits_for("1,starts", bridge)], &format!("x-1 to be ready: {bridge}"));
+    check(&[shard("0"), waits_for("1,starts", bridge)], &format!("x-1 to be ready (it waits for {bridge})"));
     let three = [waits_for("0,starts", web), waits_for("1,starts", web), waits_for("2,starts", bridge)];
-    check(&three, &format!("x-0, x-1, x-2 to be ready: {web}; {bridge}"));
+    check(&three, &format!("x-0, x-1 and x-2 to be ready (they wait for {web}, and for {bridge})"));
     let one = [waits_for("0,starts", web), shard("1,drains,deleting")];
     let summary = summarize(DesiredShards { shards: 1, ..DesiredShards::default() }, &one);
-    assert_eq!(summary, format!("x-1 to finish draining, x-0 to be ready: {web}"));
+    assert_eq!(summary, format!("x-1 to finish draining, and for x-0 to be ready (it waits for {web})"));
 }
 
 /// By default, `spec.outside` has twice as many ports as the Jitsi has shards, including spares.

@@ -43,10 +43,10 @@ fn unfinished(shards: &[Shard]) -> Option<String> {
 
     let is_unready = |shard: &&Shard| !shard.drains() && !shard.ready() && !shard.is_available_spare();
     let parts: Vec<_> = draining.into_iter().chain(unready(shards.iter().filter(is_unready), "")).collect();
-    (!parts.is_empty()).then(|| parts.join(", "))
+    (!parts.is_empty()).then(|| parts.join(", and for "))
 }
 
-/// Returns text such as `x-1, x-2 to be ready`, followed by what those shards are waiting for, without duplicates.
+/// Returns text such as `x-1 and x-2 to be ready`, followed by what those shards are waiting for, without duplicates.
 fn unready<'a>(shards: impl Iterator<Item = &'a Shard>, suffix: &str) -> Option<String> {
     let shards: Vec<_> = shards.collect();
 
@@ -55,6 +55,11 @@ fn unready<'a>(shards: impl Iterator<Item = &'a Shard>, suffix: &str) -> Option<
         reasons.extend(shard.waiting_for.as_deref().filter(|why| !reasons.contains(why)));
     }
 
-    let why = if reasons.is_empty() { String::new() } else { format!(": {}", reasons.join("; ")) };
-    (!shards.is_empty()).then(|| format!("{} to be ready{suffix}{why}", names(shards)))
+    let (names, subject) = match shards.split_last()? {
+        (only, []) => (only.name.clone(), "it waits"),
+        (last, others) => (format!("{} and {}", names(others.iter().copied()), last.name), "they wait"),
+    };
+    let why =
+        if reasons.is_empty() { String::new() } else { format!(" ({subject} for {})", reasons.join(", and for ")) };
+    Some(format!("{names} to be ready{suffix}{why}"))
 }

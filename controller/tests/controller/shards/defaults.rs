@@ -1,6 +1,7 @@
 //! The defaults work beside a cluster's own policies and workloads, and the status says where they do not.
 
 use controller_api::GroupKind;
+use controller_kubernetes::metrics::LoadSample;
 use serde_json::json;
 use testkit::{ControlPlane, Fault};
 use tokio::time::{Instant, sleep};
@@ -78,7 +79,11 @@ async fn node_of_all_shards_is_reported_if_there_is_another() {
     assert!(conditions.iter().all(|condition| condition.type_ != "ShardsShareNode"));
 
     kit.patch_sample(json!({"spec": {"jvb": on(&second)}})).await;
-    kit.wait_for_condition("ShardsShareNode", "True", &first).await;
+    let status = kit.wait_for_condition("ShardsShareNode", "True", &first).await;
+
+    let load = LoadSample { jitsis: vec![(["a", "b"].map(str::to_owned), status)], ..LoadSample::default() };
+    let series = r#"roompin_controller_jitsi_condition{condition="ShardsShareNode",jitsi="b",namespace="a"} 1"#;
+    assert!(kit.metrics_with(load).contains(series));
 }
 
 #[tokio::test(start_paused = true)]

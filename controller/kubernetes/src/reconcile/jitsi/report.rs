@@ -91,7 +91,7 @@ impl JitsiObservation {
         let waiting_for = if self.model.paused {
             None
         } else if let (true, None) = (!plan.actions.is_empty(), &plan.waiting_for) {
-            Some("its shards to apply the latest changes".to_owned())
+            Some(format!("its shards to {}", if owned.is_empty() { "be created" } else { "apply the latest changes" }))
         } else {
             plan.waiting_for.clone()
         };
@@ -101,7 +101,7 @@ impl JitsiObservation {
             .into_iter()
             .flatten()
             .collect();
-        let waiting_for = (!all.is_empty()).then(|| all.join(", ")).or(rollout.pending());
+        let waiting_for = (!all.is_empty()).then(|| all.join(", and for ")).or(rollout.pending());
 
         let mut facts = self.facts(&owned, phase, ready, proxy, waiting_for.as_deref());
         facts.extend(self.proxy_condition(ready > 0));
