@@ -15,9 +15,10 @@ use std::{
 };
 
 use clap::{Args, CommandFactory, Parser, Subcommand};
-use proxy_base::log::StderrWriter;
+use proxy_base::{installation::Installation, log::StderrWriter};
 use proxy_config::{Advertise, Config, ConfigErrors, Loaded, Login, report_warnings};
 use proxy_routing::snapshot;
+use proxy_status::findings::Advice;
 
 use self::ctl::{Connection, Ctl};
 use crate::{
@@ -300,10 +301,9 @@ fn summarise_systemd(settings: &[&str], out: &mut impl Write) -> io::Result<()> 
 }
 
 fn upgrade(config: &Config, if_needed: bool) -> Result<Option<u32>, String> {
-    let upgrade = config
-        .upgrade
-        .as_ref()
-        .ok_or("upgrade.socket is not configured (under systemd, use: systemctl reload roompin-proxy)")?;
+    let upgrade = config.upgrade.as_ref().ok_or_else(|| {
+        format!("upgrade.socket is not configured. {}", Advice::StartNewProcess.text(Installation::detect()))
+    })?;
     upgrade::operator::upgrade(&upgrade.socket, if_needed)
 }
 

@@ -15,20 +15,24 @@ responses! {
         /// Failed joins that are too few for a finding, in the same form.
         pub notes: Vec<FindingView>,
         /// Whether a meeting `survives` the loss of its shard, what is `missing` for that, a summary in `text`, and a
-        /// [`prediction`](#predictions).
+        /// [`prediction`](#predictions). `set_up` is false if the site has neither the shard module nor the page
+        /// script.
         pub survival: Option<Survival>,
     }
 
     pub struct StatusView {
         #[serde(flatten)]
         pub diagnosis: Diagnosis,
-        /// Whether this replica is ready, and the numbers of connected replicas and participants.
+        /// Whether this replica is ready, and the numbers of connected replicas and of
+        /// [participants](../concepts.md#participants-and-meetings), which is `null` if unknown.
         pub ready: bool,
         pub replicas: usize,
         pub participants: Option<u64>,
         /// Each has `name`, `state`, `websocket`, `jicofo`, `bridges`, `login`, `media`, `module`, `participants` and
-        /// `jitsi`, where `null` means not checked. `joining` lists the [steps](meeting-check.md#steps-of-joining),
-        /// with `step`, `attempts`, `failures` and `state` (`ok`, `failing` or `untried`).
+        /// `jitsi`, where `null` means not checked or unknown. `joining` lists the
+        /// [steps](meeting-check.md#steps-of-joining), with `step`, `attempts`, `failures` and `state` (`ok`, `failing` or `untried`). `out_of_service` is true
+        /// if the shard was drained, taken down or removed on purpose. `jitsi_supported` says whether its
+        /// [release](jitsi-releases.md) can rejoin.
         pub shards: Vec<ShardStatus>,
     }
 
@@ -53,6 +57,7 @@ responses! {
 
     /// Whether a meeting would survive the loss of its shard. A process without shards reports `null` instead.
     pub struct Survival {
+        pub set_up: Option<bool>,
         /// `null` if nothing is known to be missing, but the shards are not checked.
         pub survives: Option<bool>,
         pub missing: Vec<String>,
@@ -64,6 +69,7 @@ responses! {
     pub struct ShardStatus {
         pub name: String,
         pub state: ShardState,
+        pub out_of_service: Option<bool>,
         #[serde(flatten)]
         pub check: CheckView,
     }
@@ -79,6 +85,8 @@ responses! {
         pub module: Option<bool>,
         /// The build number of Jitsi's web application.
         pub jitsi: Option<String>,
+        /// Whether the web application is recent enough for the silent rejoin.
+        pub jitsi_supported: Option<bool>,
         pub participants: Option<u64>,
         pub joining: Vec<StepView>,
     }

@@ -7,6 +7,7 @@ pub mod carry;
 pub mod clock;
 pub mod events;
 pub mod framing;
+pub mod installation;
 pub mod liveness;
 pub mod local_error;
 pub mod log;

@@ -18,6 +18,9 @@ pub async fn run(shared: Arc<ProxyState>) {
     loop {
         tokio::time::sleep(CHECK_INTERVAL).await;
         let settings = shared.settings.load_full();
+        let errors = [settings.routes.deny.error(), settings.banned.error()];
+        *shared.metrics.list_errors.lock() = errors.into_iter().flatten().collect();
+
         if !settings.routes.deny.has_file() && !settings.banned.has_file() {
             continue;
         }

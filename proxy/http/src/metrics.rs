@@ -45,6 +45,8 @@ common::metrics! {
         /// Number of requests that were redirected to HTTPS although an untrusted peer had marked them as HTTPS in
         /// `X-Forwarded-Proto`, which suggests a redirect loop. The address is that of the latest such peer.
         pub redirect_loops: Mutex<(u64, Option<IpAddr>)>,
+        /// The setting and the error of each list file that is unusable.
+        pub list_errors: Mutex<Vec<(&'static str, String)>>,
     }
 }
 

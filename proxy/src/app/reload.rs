@@ -9,6 +9,7 @@ use proxy_acme::Acme;
 use proxy_api::reload::RefusedReload;
 use proxy_base::{
     events::{Category, Severity},
+    installation::Installation,
     liveness::TASKS,
     log::LogHandle,
 };
@@ -23,7 +24,7 @@ use proxy_routing::{
         updates::{ShardUpdates, registry_settings},
     },
 };
-use proxy_status::admin::AdminState;
+use proxy_status::{admin::AdminState, findings::Advice};
 
 use super::metrics::LifecycleMetrics;
 
@@ -136,15 +137,9 @@ impl Reloader {
         if !needs_restart.is_empty() {
             let advice = if !can_upgrade(&self.config, &config) {
                 "Restart the proxy for such changes; an in-place upgrade cannot apply them.".into()
-            } else if self.config.upgrade.is_some() {
-                format!(
-                    "'systemctl reload roompin-proxy', or without systemd 'roompin-proxy upgrade --config {file}', \
-                 applies such changes without closing a connection."
-                )
             } else {
-                "Restart the proxy for such changes. With upgrade.socket in the configuration, an in-place \
-                 upgrade applies them without closing a connection."
-                    .into()
+                let advice = if self.config.upgrade.is_some() { Advice::Upgrade } else { Advice::Restart };
+                advice.text(Installation::detect()).replace("FILE", &file.to_string())
             };
             let fields = needs_restart.iter().filter_map(|line| line.split_once(':'));
             let restart_required = fields.map(|(field, _)| field.to_owned()).collect();

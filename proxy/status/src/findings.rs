@@ -2,6 +2,7 @@
 //!
 //! The rules are functions of [`Facts`], and perform no I/O. `docs/reference/findings.md` explains each kind.
 
+mod advice;
 mod audit;
 mod differences;
 mod facts;
@@ -25,9 +26,12 @@ use std::{
 use common::manual;
 use proxy_api::status::{FindingView, Severity, Survival};
 use proxy_routing::prediction::Reason;
-use router_core::{shard::ShardState, time::Timestamp};
+use router_core::{
+    shard::{ShardName, ShardState},
+    time::Timestamp,
+};
 
-pub use self::facts::CertificateRow;
+pub use self::{advice::Advice, facts::CertificateRow};
 pub(crate) use self::{
     facts::{Facts, ProcessFacts, ReplicaFacts, Settings, ShardFacts},
     forecast::forecast,
@@ -63,6 +67,8 @@ impl SeverityExt for Severity {
 #[derive(Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Finding {
     pub(crate) view: FindingView,
+    /// Whether its subjects are the names of shards.
+    is_about_shards: bool,
     /// Whether it is a fault that keeps rooms from one shard, and that is therefore only a warning if others take them.
     pub(crate) is_shard_fault: bool,
     /// Grace period in which the cause is expected, as during a rolling upgrade. Until it ends, the severity is `Info`.
@@ -83,6 +89,17 @@ impl Finding {
     fn about(mut self, subject: &(impl ToString + ?Sized)) -> Self {
         self.view.subjects = vec![subject.to_string()];
         self
+    }
+
+    fn about_shard(self, name: &ShardName) -> Self {
+        Self { is_about_shards: true, ..self.about(name) }
+    }
+
+    /// Returns the labels of its series in `roompin_findings`: the severity, the kind, and each shard or none.
+    pub(crate) fn series(&self) -> impl Iterator<Item = [String; 3]> {
+        let FindingView { severity, kind, subjects, .. } = &self.view;
+        let shards = if self.is_about_shards { subjects.clone() } else { vec![String::new()] };
+        shards.into_iter().map(move |shard| [severity.as_str().into(), kind.clone(), shard])
     }
 
     fn with_severity(mut self, severity: Severity) -> Self {

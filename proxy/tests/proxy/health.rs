@@ -1,5 +1,6 @@
 //! The meeting check and the findings, as `ctl status` shows them.
 
+mod advice;
 mod alarms;
 mod audit;
 mod benchmark;

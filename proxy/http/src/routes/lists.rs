@@ -65,7 +65,8 @@ struct FileState<E> {
     seen: Option<Version>,
     /// The version that was last read, successfully or not.
     read: Option<Version>,
-    has_failed: bool,
+    /// The error of the latest attempt to read it.
+    error: Option<String>,
 }
 
 /// Device, inode, size and change time of a file. All are zero if the file is missing.
@@ -94,7 +95,7 @@ impl<S: EntrySet> List<S> {
             field,
             path: path.clone(),
             set: ArcSwap::from_pointee(entries.iter().cloned().collect()),
-            state: Mutex::new(FileState { entries: Arc::clone(entries), seen: None, read: None, has_failed: false }),
+            state: Mutex::new(FileState { entries: Arc::clone(entries), seen: None, read: None, error: None }),
         });
         Self { fixed: fixed.has_entries().then_some(fixed), file }
     }
@@ -106,6 +107,12 @@ impl<S: EntrySet> List<S> {
 
     pub(crate) fn has_file(&self) -> bool {
         self.file.is_some()
+    }
+
+    /// Returns the setting and the error, while the file is unusable.
+    pub(crate) fn error(&self) -> Option<(&'static str, String)> {
+        let file = self.file.as_ref()?;
+        Some((file.field, file.state.lock().error.clone()?))
     }
 
     /// Reads the file if it has changed. An unusable file leaves the previous entries in force. Returns `None` if there
@@ -126,7 +133,7 @@ impl<S: EntrySet> List<S> {
         }
 
         state.read = Some(current);
-        let had_failed = std::mem::replace(&mut state.has_failed, file.is_err());
+        let had_failed = std::mem::replace(&mut state.error, file.as_ref().err().map(ToString::to_string)).is_some();
         let result = match file {
             Ok(file) if file.entries == state.entries && !had_failed => return None,
             Ok(file) => {

@@ -44,6 +44,10 @@ pub enum Application {
 }
 
 impl Application {
+    pub fn can_rejoin(self) -> Option<bool> {
+        (self != Self::Unknown).then_some(self == Self::Rejoins)
+    }
+
     fn of(script: &[u8]) -> Self {
         if memmem::find(script, REJOIN_MARKER).is_some() {
             Self::Rejoins

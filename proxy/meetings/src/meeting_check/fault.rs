@@ -77,7 +77,7 @@ impl Fault {
             Self::Stream(_) | Self::Timeout(_) => "Check Prosody's log and load, and restart it if it hangs.",
             Self::UnknownDomain(_) => {
                 "Make the hosts in config.js match Prosody's VirtualHost and Component lines. If the proxy cannot read \
-                 them from config.js, set jitsi.xmpp_domain. On Debian, prosody.cfg.lua must Include conf.d."
+                 them from config.js, set jitsi.xmpp_domain. prosody.cfg.lua must Include conf.d."
             }
             Self::NoMechanism(_) => {
                 "Look in Prosody's log for an authentication module that failed to load, and set \

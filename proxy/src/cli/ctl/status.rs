@@ -23,6 +23,7 @@ const POLL_INTERVAL: Duration = Duration::from_secs(1);
 /// Time after which `--wait` tells a terminal why nothing is printed yet.
 const NOTICE_DELAY: Duration = Duration::from_secs(5);
 const MAX_SHARD_ROWS: usize = 10;
+const STEPS: [&str; 6] = ["TLS", "PAGE", "WEBSOCKET", "LOGIN", "CONFERENCE", "MEDIA"];
 
 /// Prints the status. With `wait`, it first polls for up to that long, until the proxy responds and reports no problem.
 pub(super) async fn run(
@@ -139,7 +140,9 @@ fn format(status: &StatusView, address: &str, palette: Palette) -> String {
     }
 
     let ready = shards.iter().filter(|shard| shard.state == ShardState::Ready).count();
-    let total = count(shards.len() as u64, "shard");
+    let withdrawn = shards.iter().filter(|it| it.state != ShardState::Ready && it.out_of_service == Some(true)).count();
+    let total = count((shards.len() - withdrawn) as u64, "shard");
+    let withdrawn = if withdrawn > 0 { format!(", {withdrawn} out of service") } else { String::new() };
     let participants = status.participants.map(|number| format!(", {}", count(number, "participant")));
     let replicas = count(status.replicas as u64, "replica");
     let summary = palette.paint(&cell(&diagnosis.summary), colour_of(diagnosis.severity.as_ref(), AnsiColor::Green));
@@ -147,7 +150,8 @@ fn format(status: &StatusView, address: &str, palette: Palette) -> String {
     let mut footer = format!("Status page: http://{address}/\n");
     if let Some(survival) = &diagnosis.survival {
         footer += &format!("{}\n", cell(&survival.text));
-        footer.extend(survival.prediction.iter().flat_map(|it| &it.lines).map(|line| format!("  {}\n", cell(line))));
+        let prediction = survival.prediction.iter().filter(|_| survival.set_up != Some(false));
+        footer.extend(prediction.flat_map(|it| &it.lines).map(|line| format!("  {}\n", cell(line))));
     }
 
     let mut parts = vec![
@@ -155,7 +159,10 @@ fn format(status: &StatusView, address: &str, palette: Palette) -> String {
         palette.paint_table(&format_joining(&shards)),
         diagnosis.findings().iter().map(|finding| format_finding(&label(finding), finding, palette)).collect(),
         diagnosis.notes.iter().map(|note| format_finding("NOTE", note, palette)).collect(),
-        format!("{footer}{summary} ({ready} of {total} ready, {replicas}{})", participants.unwrap_or_default()),
+        format!(
+            "{footer}{summary} ({ready} of {total} ready{withdrawn}, {replicas}{})",
+            participants.unwrap_or_default()
+        ),
     ];
 
     parts.retain(|part| !part.is_empty());
@@ -165,7 +172,7 @@ fn format(status: &StatusView, address: &str, palette: Palette) -> String {
 fn format_checks(shards: &[&ShardStatus]) -> String {
     let result = |passed: bool| if passed { "ok" } else { "FAILS" }.into();
     let row = |shard: &ShardStatus| {
-        let CheckView { websocket, jicofo, bridges, login, jitsi, participants, .. } = &shard.check;
+        let CheckView { websocket, jicofo, bridges, login, participants, .. } = &shard.check;
         let cells = [
             Some(cell(&shard.name)),
             Some(cell(&shard.state)),
@@ -173,8 +180,8 @@ fn format_checks(shards: &[&ShardStatus]) -> String {
             jicofo.map(result),
             bridges.map(cell),
             login.as_ref().map(cell),
-            jitsi.as_ref().map(cell),
-            participants.map(cell),
+            format_release(&shard.check),
+            Some(participants.map_or_else(|| "unknown".into(), cell)),
         ];
         cells.map(|cell| cell.unwrap_or_else(|| "not checked".into())).into()
     };
@@ -190,18 +197,33 @@ fn format_checks(shards: &[&ShardStatus]) -> String {
     )
 }
 
-/// Formats the steps of joining, unless nobody has tried any lately.
+/// Formats the web application's build number, which is not the number of Jitsi's release.
+fn format_release(check: &CheckView) -> Option<String> {
+    let verdict = match check.jitsi_supported {
+        Some(true) => " (supported)",
+        Some(false) => " (too old to rejoin)",
+        None => "",
+    };
+    Some(cell(check.jitsi.as_ref()?) + verdict)
+}
+
+/// Formats the steps of joining, unless nobody has tried any lately. A step that is checked on no shard has no column.
 fn format_joining(shards: &[&ShardStatus]) -> String {
     if shards.iter().flat_map(|shard| &shard.check.joining).all(|step| step.attempts == 0) {
         return String::new();
     }
 
+    let is_checked =
+        |index: &usize| shards.iter().any(|it| it.check.joining.get(*index).is_some_and(|it| it.state.is_some()));
+    let columns: Vec<_> = (0..STEPS.len()).filter(is_checked).collect();
     let row = |shard: &&ShardStatus| {
-        let name = format!("  {}", cell(&shard.name));
-        [name].into_iter().chain(shard.check.joining.iter().map(format_step)).collect()
+        let steps = columns.iter().filter_map(|&index| shard.check.joining.get(index));
+        [format!("  {}", cell(&shard.name))].into_iter().chain(steps.map(format_step)).collect()
     };
+
+    let header: Vec<_> = ["RECENT JOINS"].into_iter().chain(columns.iter().map(|&index| STEPS[index])).collect();
     let rows: Vec<_> = shards.iter().take(MAX_SHARD_ROWS).map(row).collect();
-    table(&["RECENT JOINS", "TLS", "PAGE", "WEBSOCKET", "LOGIN", "CONFERENCE", "MEDIA"], &rows, true)
+    table(&header, &rows, true)
 }
 
 fn format_step(step: &StepView) -> String {
@@ -245,6 +267,34 @@ mod tests {
     use serde_json::json;
 
     use super::*;
+
+    fn plain(shards: &serde_json::Value) -> String {
+        let status = serde_json::from_value(json!({"summary": "Healthy", "replicas": 1, "shards": shards})).unwrap();
+        format(&status, "localhost", Palette { is_enabled: false })
+    }
+
+    #[test]
+    fn step_that_no_shard_checks_has_no_column() {
+        let [unchecked, ok] = [json!({}), json!({"state": "ok", "attempts": 2})];
+        let text = plain(&json!([
+            {"name": "a", "state": "ready", "joining": [unchecked, ok, unchecked]},
+            {"name": "b", "state": "ready", "joining": [unchecked, ok, ok]},
+        ]));
+
+        let expected =
+            "RECENT JOINS  PAGE    WEBSOCKET\n  a           ok 2/2  not checked\n  b           ok 2/2  ok 2/2\n";
+        assert!(text.contains(expected), "{text}");
+    }
+
+    #[test]
+    fn shards_that_are_out_of_service_are_counted_apart_from_failed_ones() {
+        let text = plain(&json!([
+            {"name": "a", "state": "ready"},
+            {"name": "b", "state": "down", "out_of_service": false},
+            {"name": "c", "state": "down", "out_of_service": true},
+        ]));
+        assert!(text.ends_with("(1 of 2 shards ready, 1 out of service, 1 replica)"), "{text}");
+    }
 
     #[test]
     fn colours_do_not_change_the_text_and_findings_cannot_add_any() {

@@ -2,6 +2,7 @@
 
 use std::path::Path;
 
+use proxy_base::installation::Installation;
 use proxy_config::new_site::is_in_system_directory;
 
 /// How the proxy will be run, which determines where it keeps its state.
@@ -18,7 +19,7 @@ impl Host {
     pub(super) fn of(config_file: &Path) -> Self {
         if !is_in_system_directory(config_file) {
             Self::Directory
-        } else if Path::new("/run/systemd/system").is_dir() {
+        } else if Installation::detect() == Installation::Systemd {
             Self::Systemd
         } else {
             Self::Container

@@ -1,38 +1,12 @@
 //! The results of the meeting check and the steps of joining for one shard, for `/v1/status` and the status page.
 
-use std::collections::HashMap;
-
 use proxy_api::status::{CheckView, StepState, StepView};
 use proxy_base::clock::Clock;
-use proxy_meetings::shard_module::{Attendance, Status};
-use proxy_routing::{joining::Step, metrics::JoinRecorder};
-use router_core::{
-    shard::{ShardName, ShardState},
-    shard_set::Shard,
-};
+use proxy_meetings::shard_module::Status;
+use proxy_routing::{joining::Step, metrics::JoinRecorder, participants::Participants};
+use router_core::{shard::ShardState, shard_set::Shard};
 
-use super::{AdminState, predict::Cached};
-
-pub(super) struct Participants {
-    /// The counts of the shards whose module is connected.
-    by_shard: HashMap<ShardName, u64>,
-    pub(super) total: Option<u64>,
-}
-
-impl AdminState {
-    /// Counts the participants that the shard modules list, or else those that the replicas relay.
-    pub(super) fn participants(&self) -> Participants {
-        let count = |(shard, meetings): (_, Vec<_>)| (shard, meetings.iter().map(Attendance::participants).sum());
-        let by_shard: HashMap<_, u64> = self.modules.attendance().into_iter().map(count).collect();
-
-        let shards = self.routing.router.shards();
-        let running = shards.iter().filter(|shard| shard.health != ShardState::Down);
-        let listed: Option<u64> = running.map(|shard| by_shard.get(&shard.name)).sum();
-
-        let prediction = self.monitor.lock().prediction.as_ref().and_then(Cached::get);
-        Participants { total: listed.or(prediction.map(|it| it.participants())), by_shard }
-    }
-}
+use super::AdminState;
 
 pub(super) fn check_view(state: &AdminState, shard: &Shard, participants: &Participants) -> CheckView {
     let check = if shard.health == ShardState::Down { None } else { state.meeting_check.assessment(&shard.name) };
@@ -54,7 +28,8 @@ pub(super) fn check_view(state: &AdminState, shard: &Shard, participants: &Parti
         media: joining.last().and_then(|media| media.state.clone()),
         module: state.modules.status(&shard.name).map(|status| status == Status::Connected),
         jitsi: check.map(|it| it.seen.version.clone()).filter(|version| !version.is_empty()),
-        participants: check.and(participants.by_shard.get(&shard.name).copied()),
+        jitsi_supported: check.and_then(|it| it.seen.application.can_rejoin()),
+        participants: participants.on(&shard.name),
         joining,
     }
 }

@@ -9,10 +9,9 @@ use axum::{
     response::{IntoResponse, Response},
 };
 use common::metrics::{IntCounter, IntGauge, IntGaugeVec, TEXT_FORMAT, as_gauge, encode};
+use parking_lot::Mutex;
 use proxy_base::clock::Clock;
-use proxy_config::HaproxyNames;
-use proxy_haproxy::exporter;
-use router_core::time::Timestamp;
+use proxy_haproxy::exporter::{self, Exporter};
 
 use self::process::ProcessMetrics;
 use super::{AdminState, api::ApiError};
@@ -21,8 +20,8 @@ common::metrics! {
     pub(super) struct AdminMetrics {
         /// 1 while /readyz returns 200.
         ready: IntGauge = "roompin_ready",
-        /// Current findings, as listed by 'ctl status'.
-        pub(super) findings: IntGaugeVec = "roompin_findings" ["severity", "kind"],
+        /// Current findings, as listed by 'ctl status'. The shard is empty unless the finding is about one.
+        pub(super) findings: IntGaugeVec = "roompin_findings" ["severity", "kind", "shard"],
         /// Status page viewers connected to this replica.
         pub(super) page_viewers: IntGauge = "roompin_page_viewers",
         /// Status page viewers refused because the limit of 32 was reached.
@@ -34,7 +33,8 @@ common::metrics! {
     } with {
         process: ProcessMetrics = ProcessMetrics::register,
         /// `metrics.haproxy_names`
-        pub(super) haproxy_names: ArcSwapOption<HaproxyNames>,
+        pub(super) haproxy_names: ArcSwapOption<exporter::Settings>,
+        haproxy_exporter: Mutex<Exporter>,
     }
 }
 
@@ -59,10 +59,12 @@ impl AdminState {
         self.metrics.process.sample();
         self.routing.metrics.sample(&self.routing.router);
 
+        // The lock keeps concurrent scrapes in order.
+        let mut exporter = self.metrics.haproxy_exporter.lock();
         let families = self.routing.metrics.registry().gather();
         let mut text = encode(&families);
-        if let Some(names) = self.metrics.haproxy_names.load().as_deref() {
-            text += &exporter::encode(&families, names, Clock::wall().since(Timestamp(0)).as_secs_f64());
+        if let Some(settings) = self.metrics.haproxy_names.load().as_deref() {
+            text += &exporter.encode(&families, &self.routing.metrics.health(), settings, Clock::wall());
         }
         text
     }

@@ -11,7 +11,7 @@ use axum::{
     Json,
     extract::{Query, State, rejection::QueryRejection},
 };
-use common::metrics::{Label, Success};
+use common::metrics::{IntGaugeVec, Label, Success};
 use proxy_api::status::{ShardStatus, StatusView};
 use proxy_base::{clock::Clock, local_error};
 use proxy_http::metrics::FrontRefusal;
@@ -27,7 +27,9 @@ use super::{
     AdminState, api::ApiError, check_view::check_view, evacuation::runs_elsewhere, predict::Cached,
     site::REFRESH_TIMEOUT,
 };
-use crate::findings::{Evaluation, Evaluator, Facts, Losses, ProcessFacts, ReplicaFacts, Settings, ShardFacts};
+use crate::findings::{
+    Evaluation, Evaluator, Facts, Finding, Losses, ProcessFacts, ReplicaFacts, Settings, ShardFacts,
+};
 
 /// Length of one counting period. An event counts as recent during its own period and the next one.
 const PERIOD: Duration = Duration::from_secs(60);
@@ -40,7 +42,7 @@ pub(super) struct Monitor {
     pub(super) was_linked: bool,
     pub(super) prediction: Option<Cached>,
     /// The series of `roompin_findings`.
-    pub(super) series: BTreeMap<[String; 2], i64>,
+    pub(super) series: BTreeMap<[String; 3], i64>,
     /// The start of the latest finished refresh that another replica has requested.
     pub(super) refreshed: Option<Instant>,
 }
@@ -73,8 +75,8 @@ impl<K: Eq + Hash> Window<K> {
 }
 
 impl Monitor {
-    /// Computes this replica's own findings. Also updates the `roompin_findings` metric and the report that this replica sends to the
-    /// other replicas.
+    /// Computes this replica's own findings. Also updates `roompin_findings`, and the report that this replica sends to
+    /// the others.
     pub(super) fn evaluate(&mut self, state: &AdminState) -> Evaluation {
         let now = Instant::now();
         let settings = state.settings.load();
@@ -90,15 +92,24 @@ impl Monitor {
         };
         let evaluation = self.evaluator.evaluate(&facts, now);
 
+        self.export(&evaluation, &shards, &state.metrics.findings);
+        evaluation
+    }
+
+    /// Updates `roompin_findings`. The series of a finding that has ended stays at 0, unless its shard is gone.
+    fn export(&mut self, evaluation: &Evaluation, shards: &ShardSet, metric: &IntGaugeVec) {
         self.series.values_mut().for_each(|count| *count = 0);
-        for finding in evaluation.findings.iter().map(|it| &it.view) {
-            *self.series.entry([finding.severity.as_str(), &finding.kind].map(String::from)).or_default() += 1;
-        }
-        for (labels, count) in &self.series {
-            state.metrics.findings.with_label_values(labels).set(*count);
+        for labels in evaluation.findings.iter().flat_map(Finding::series) {
+            *self.series.entry(labels).or_default() += 1;
         }
 
-        evaluation
+        let is_gone = |shard: &str| !shard.is_empty() && shards.by_name(shard).is_none();
+        for (labels, _) in self.series.extract_if(.., |[.., shard], count| *count == 0 && is_gone(shard)) {
+            let _ = metric.remove_label_values(&labels);
+        }
+        for (labels, count) in &self.series {
+            metric.with_label_values(labels).set(*count);
+        }
     }
 
     fn process(&mut self, state: &AdminState, now: Instant) -> ProcessFacts {
@@ -124,6 +135,7 @@ impl Monitor {
             is_table_full: state.routing.router.len() >= max_rooms,
             refused_reload: refused.as_ref().map(|it| (it.refused.error.clone(), it.refused.advice.clone())),
             file_error: state.file_error.load().as_deref().cloned(),
+            list_errors: state.http_metrics.list_errors.lock().clone(),
             certificates: (state.certificates)(),
             relays: state.http_metrics.relays.statuses(),
             discovery: metrics.discovery_problems.lock().clone(),
@@ -152,6 +164,7 @@ impl Monitor {
 
         let facts = ShardFacts {
             shard,
+            proxy_installation: state.settings.load().installation,
             tunnels: in_cluster.map_or(counters.tunnels_open.get().unsigned_abs(), u64::from),
             has_own_calls: state.routing.router.has_calls_on(shard.id),
             is_being_evacuated: state.evacuations.is_running(&shard.name) || runs_elsewhere(&state.routing, shard),
@@ -204,6 +217,7 @@ impl Monitor {
             has_dropped_oversized: view.has_dropped_oversized,
             is_joining: cluster.is_joining(),
             was_linked: self.was_linked,
+            has_lost_member: view.has_lost_member,
         })
     }
 }
@@ -227,17 +241,18 @@ pub(super) async fn show(
     state.update_prediction(refresh).await;
 
     let diagnosis = state.diagnose_site();
-    let participants = state.participants();
+    let participants = state.routing.participants();
     let view = |shard: &Shard| ShardStatus {
         name: shard.name.to_string(),
         state: shard.state.as_str().into(),
+        out_of_service: Some(shard.is_withdrawn()),
         check: check_view(&state, shard, &participants),
     };
 
     let cluster = state.routing.cluster.as_ref();
     let links = cluster.map_or(0, |cluster| cluster.view().members.iter().filter(|it| it.link.is_some()).count());
     let shards = state.routing.router.shards().iter().map(view).collect();
-    let participants = participants.total;
+    let participants = participants.total();
 
     Ok(Json(StatusView { diagnosis, ready: state.readiness.is_ready(), replicas: 1 + links, participants, shards }))
 }

@@ -22,17 +22,25 @@ const TEST_FROM_OUTSIDE: &str =
 pub(super) fn check(audit: &Audit, now_ms: i64, found: &mut Vec<Finding>) {
     found.extend(audit.turn.iter().filter_map(|turn| check_turn(turn, now_ms)));
 
-    if let Some(expiry) = audit.certificate.and_then(|validity| near_expiry(validity, now_ms)) {
-        let cure = "Renew it, and reload nginx. If only the proxy connects there, you can instead add the certificate \
-                    itself to shards.tls.ca. See docs/reference/configuration/shards.md#tls-to-shards.";
-        found.push(Warning.finding("certificate", format!("its certificate {expiry}"), cure));
-    }
-
     if let Some([first, other]) = audit.split {
         let cause = format!("its addresses {first} and {other} lead to different Prosodys, so meetings are split");
         let cure = "List each complete Jitsi as a shard of its own. If they share a Kubernetes Service, set pod_label.";
         found.push(Critical.finding("split", cause, cure));
     }
+}
+
+/// `is_front` says whether the shard's nginx is also in front of the proxy, so that browsers get its certificate.
+pub(super) fn check_certificate(audit: &Audit, is_front: bool, now_ms: i64) -> Option<Finding> {
+    let validity = audit.certificate?;
+    let cause = format!("its certificate {}", near_expiry(validity, now_ms)?);
+    let cure = "Renew it, and reload nginx. If only the proxy connects there, you can instead add the certificate \
+                itself to shards.tls.ca. See docs/reference/configuration/shards.md#tls-to-shards.";
+
+    Some(if is_front && now_ms / 1000 > validity.not_after {
+        Critical.finding("certificate", cause + ", so browsers refuse the site", cure)
+    } else {
+        Warning.finding("certificate", cause, cure)
+    })
 }
 
 fn check_turn(TurnCheck { server, result }: &TurnCheck, now_ms: i64) -> Option<Finding> {

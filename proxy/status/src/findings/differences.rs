@@ -175,7 +175,7 @@ fn check_drained_login<'a>(
     };
 
     let cure = "Compare the shards' logins before you run 'ctl ready SHARD'.";
-    Some(Info.finding("shards_differ", cause, cure).about(&drained.shard.name))
+    Some(Info.finding("shards_differ", cause, cure).about_shard(&drained.shard.name))
 }
 
 /// Describes which shards have which value of `what`. Returns `None` if all shards agree.

@@ -8,7 +8,8 @@ use std::{
 };
 
 use proxy_api::media::RelayStatus;
-use proxy_config::{Config, Jitsi, Route, RouteAction};
+use proxy_base::installation::Installation;
+use proxy_config::{Config, Jitsi, Route, RouteAction, SourceKind};
 use proxy_http::metrics::FrontRefusal;
 use proxy_meetings::{
     meeting_check::{Assessment, Audit, Obstacle, RejoinPolicy},
@@ -27,7 +28,10 @@ use proxy_routing::{
 use router_core::{registry::NameConflict, shard::ShardState, shard_set::Shard};
 use serde::Serialize;
 
-use super::incidents::{Condition, DETECTION_DELAY, Losses};
+use super::{
+    Advice,
+    incidents::{Condition, DETECTION_DELAY, Losses},
+};
 
 /// The shared settings that determine a request's room. If they differ between replicas, rooms split.
 pub(super) const ROOM_SETTINGS: [&str; 2] = ["rooms.parameter", "rooms.other_parameters"];
@@ -42,9 +46,19 @@ pub(crate) struct Facts<'a> {
     pub(crate) prediction: Option<Prediction>,
 }
 
+impl Facts<'_> {
+    /// Returns whether the discovery of another replica lists the shard.
+    pub(super) fn is_listed_by_peer(&self, shard: &Shard) -> bool {
+        let reports = self.replicas.iter().flat_map(|it| &it.peers).filter_map(|(_, report)| report.as_ref());
+        let mut setups = reports.filter_map(|report| report.setup.as_ref());
+        setups.any(|setup| setup.shards.as_ref().is_none_or(|shards| shards.contains_key(shard.name.as_str())))
+    }
+}
+
 /// The parts of the configuration that the rules depend on.
 #[derive(Debug, Default)]
 pub(crate) struct Settings {
+    pub(crate) installation: Installation,
     pub(crate) jitsi: Option<Jitsi>,
     /// The names of the discovery sources.
     pub(crate) sources: Vec<Arc<str>>,
@@ -54,6 +68,8 @@ pub(crate) struct Settings {
     /// The index of a route that keeps all requests from the shards.
     pub(super) closing_route: Option<usize>,
     pub(crate) terminates_tls: bool,
+    /// Whether a web server on this machine terminates TLS for the proxy.
+    pub(super) has_local_front: bool,
     /// Whether the proxy relays TURN, or shares its machine with a shard and thus with its TURN server.
     pub(super) may_serve_turn: bool,
     pub(super) reads_room_parameter: bool,
@@ -62,7 +78,7 @@ pub(crate) struct Settings {
 }
 
 impl Settings {
-    pub(crate) fn new(config: &Config) -> Self {
+    pub(crate) fn new(config: &Config, installation: Installation) -> Self {
         let rooms = &config.rooms;
         let jitsi = config.jitsi.as_ref();
         let rejoin = RejoinPolicy::new(config);
@@ -85,9 +101,11 @@ impl Settings {
         let describe = |value: Option<String>| format!("{:.1000}", value.as_deref().unwrap_or("not set"));
 
         Self {
+            installation,
             jitsi: jitsi.cloned(),
             sources: if config.shards.is_empty() { Vec::new() } else { source_names(&config.shards).collect() },
             terminates_tls: config.tls.is_some(),
+            has_local_front: config.has_local_front(),
             may_serve_turn: config.tls.as_ref().is_some_and(|tls| tls.relays.turn.is_some() || has_local_shard)
                 || has_local_shard && config.has_local_front(),
             reads_room_parameter: rooms.other_parameters.iter().chain([&rooms.parameter]).any(|name| name == "room"),
@@ -124,6 +142,8 @@ pub(crate) struct ProcessFacts {
     pub(crate) refused_reload: Option<(String, String)>,
     /// The error with which the configuration file would keep the proxy from starting.
     pub(crate) file_error: Option<String>,
+    /// The setting and the error of each list file whose earlier entries are still in force.
+    pub(crate) list_errors: Vec<(&'static str, String)>,
     pub(crate) certificates: Vec<CertificateRow>,
     pub(crate) relays: Vec<RelayStatus>,
     /// The latest error of each failing discovery source.
@@ -163,6 +183,7 @@ pub struct CertificateRow {
 
 pub(crate) struct ShardFacts<'a> {
     pub(crate) shard: &'a Shard,
+    pub(crate) proxy_installation: Installation,
     /// Open tunnels on all replicas.
     pub(crate) tunnels: u64,
     /// Whether any call runs through this replica, including BOSH sessions and the tunnels of its old processes.
@@ -199,6 +220,19 @@ impl ShardFacts<'_> {
     /// Returns whether the shard is one of two machines that `roompin-shard` keeps equal.
     pub(super) fn is_paired(&self) -> bool {
         self.assessment.as_ref().is_some_and(|it| it.seen.pairing.is_some())
+    }
+
+    /// Returns the text for the shard's installation. Without evidence, that is taken to be the proxy's.
+    pub(super) fn advise(&self, advice: Advice) -> &'static str {
+        let has_package = self.is_paired() || self.assessment.as_ref().is_some_and(|it| it.seen.bridge_id.is_some());
+
+        advice.text(if has_package {
+            Installation::Systemd
+        } else if SourceKind::of(&self.shard.source) == Some(SourceKind::Kubernetes) {
+            Installation::Pod
+        } else {
+            self.proxy_installation
+        })
     }
 
     /// Returns whether the shard redirects the meeting check, and the health check has found the setting that causes it.
@@ -293,4 +327,6 @@ pub(crate) struct ReplicaFacts {
     pub(crate) is_joining: bool,
     /// Whether this process has ever had a link to another replica.
     pub(crate) was_linked: bool,
+    /// Whether a member has lately gone without announcing it.
+    pub(crate) has_lost_member: bool,
 }

@@ -5,7 +5,7 @@ use std::time::Duration;
 use proxy_meetings::{meeting_check::Application, shard_module::Status};
 
 use super::{
-    Finding, Settings,
+    Advice, Finding, Settings,
     Severity::{Info, Warning},
     SeverityExt, ShardFacts,
 };
@@ -71,7 +71,7 @@ impl Gap {
     }
 
     /// Returns the finding for the gap, unless it is reported elsewhere. `muc` is the shard's `hosts.muc`.
-    fn finding(self, muc: &str) -> Option<Finding> {
+    fn finding(self, facts: &ShardFacts<'_>, muc: &str) -> Option<Finding> {
         let warning = |cause: &str, cure: &str| Some(Warning.finding("rejoin", cause, cure));
 
         match self {
@@ -86,8 +86,7 @@ impl Gap {
             | Self::BridgeName => None,
             Self::Resumption => warning(
                 "Prosody does not resume sessions, so participants reload after any lost connection",
-                "Run 'roompin-shard setup --restart' there. Without that package, add smacks to modules_enabled of the \
-                 main and the guest domain, replace the login anonymous with jitsi-anonymous, and restart Prosody.",
+                facts.advise(Advice::EnableResumption),
             ),
             Self::OldApplication => warning(
                 "its web application is too old to rejoin a moved room",
@@ -181,7 +180,7 @@ pub(super) fn check_rejoin(settings: &Settings, facts: &ShardFacts<'_>, found: &
     let expects_rejoin = if settings.rejoin.is_automatic { site.has_script } else { settings.rejoin.is_enabled() };
     if expects_rejoin {
         let muc = site.get("hosts.muc").unwrap_or_default();
-        found.extend(of_shard(settings, facts).into_iter().filter_map(|gap| gap.finding(muc)));
+        found.extend(of_shard(settings, facts).into_iter().filter_map(|gap| gap.finding(facts, muc)));
     }
 
     if expects_rejoin && site.get("prejoinConfig.enabled") == Some("false") {

@@ -201,7 +201,7 @@ impl Incidents {
         let cure = "If you did not restart the shard, check its logs and 'ctl events'. This is shown for an hour.";
 
         let incidents = self.list.iter().filter(is_reportable);
-        incidents.map(move |it| Info.finding("incident", it.describe(is_standalone), cure).about(&it.shard))
+        incidents.map(move |it| Info.finding("incident", it.describe(is_standalone), cure).about_shard(&it.shard))
     }
 }
 

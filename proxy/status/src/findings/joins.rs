@@ -194,7 +194,7 @@ fn http_cure(subject: Subject, status: u16) -> &'static str {
         (Subject::Page, _) => {
             "nginx must respond to a room's name with index.html. Compare its site with Jitsi's template."
         }
-        _ => "Reinstall jitsi-meet-web there, and check the file's permissions and the paths in nginx's site.",
+        _ => "Check that the file exists there, and check its permissions and the paths in nginx's site.",
     }
 }
 

@@ -10,7 +10,7 @@ use proxy_meetings::{
 use router_core::shard_set::{Protection, Stricter};
 
 use super::{
-    Finding, Settings,
+    Advice, Finding, Settings,
     Severity::{Critical, Info, Warning},
     SeverityExt, ShardFacts,
     gaps::{self, Gap},
@@ -55,11 +55,11 @@ pub(super) fn check(
     if !facts.is_in_redirect_loop() {
         check_obstacle(jitsi, shard, found);
     }
-    check_coverage(facts, shard, found);
+    check_coverage(settings, facts, shard, found);
     found.extend(shard.seen.pairing.iter().flat_map(check_pairing));
 
     if let Some(health) = facts.health() {
-        check_prosody(settings, health, shard, found);
+        check_prosody(settings, facts, health, shard, found);
     }
 }
 
@@ -189,21 +189,23 @@ fn check_urls(jitsi: &Jitsi, site: &SiteConfig, found: &mut Vec<Finding>) {
 }
 
 fn check_bridge_id(facts: &ShardFacts<'_>) -> Option<Finding> {
-    let (id, name) = (facts.foreign_bridge_id()?, &facts.shard.name);
+    let id = facts.foreign_bridge_id()?;
 
     let cause =
         format!("it was set up as {id}, so its bridge's WebSockets go to another shard and calls can be silent");
-    Some(Critical.finding("bridges", cause, format!("Run 'roompin-shard setup --name {name} --restart' there.")))
+    Some(Critical.finding("bridges", cause, facts.advise(Advice::NameBridge)))
 }
 
-fn check_prosody(settings: &Settings, health: &Health, shard: &Assessment, found: &mut Vec<Finding>) {
+fn check_prosody(
+    settings: &Settings,
+    facts: &ShardFacts<'_>,
+    health: &Health,
+    shard: &Assessment,
+    found: &mut Vec<Finding>,
+) {
     if shard.seen.sees_clients == Some(false) {
         let cause = "Prosody sees a proxy's address for all clients, so they share its rate limits";
-        let cure = "Run 'roompin-shard setup' there, with --proxy for each proxy. Without that package, add the proxies \
-                    to nginx's set_real_ip_from, with real_ip_header X-Forwarded-For, and nginx to Prosody's \
-                    trusted_proxies. Set X-Forwarded-For to $remote_addr in location /xmpp-websocket. If a stream server \
-                    shares port 443 with TURN, give the proxy the site's own port, usually 4444.";
-        found.push(Warning.finding("configuration", cause, cure));
+        found.push(Warning.finding("configuration", cause, facts.advise(Advice::TrustProxies)));
     }
 
     if shard.seen.refuses_clients {
@@ -256,7 +258,7 @@ fn check_obstacle(jitsi: &Jitsi, shard: &Assessment, found: &mut Vec<Finding>) {
 }
 
 /// Reports what the meeting check cannot verify.
-fn check_coverage(facts: &ShardFacts<'_>, shard: &Assessment, found: &mut Vec<Finding>) {
+fn check_coverage(settings: &Settings, facts: &ShardFacts<'_>, shard: &Assessment, found: &mut Vec<Finding>) {
     if shard.seen.is_limited() {
         let cause = "the XMPP WebSocket's handshake gets status 429 or 503, as from a rate limit";
         let cure = "Check nginx's limit_req, limit_conn and set_real_ip_from. The shard stays in service, \
@@ -297,14 +299,17 @@ fn check_coverage(facts: &ShardFacts<'_>, shard: &Assessment, found: &mut Vec<Fi
         return;
     }
 
-    let unchecked = match (shard.jicofo, shard.seen.jicofo_http) {
-        (None, Some(false)) => "Jicofo is stopped or has its HTTP port disabled, and bridges are not checked",
-        (None, _) => "Jicofo and the bridges are not checked",
-        (_, Some(_)) => "bridges, and Jicofo's connection to Prosody, are not checked",
-        _ => "bridges are not checked",
-    };
     let cure = if facts.module.is_some() { "That needs a connected shard module." } else { INSTALL_MODULE };
-    add(unchecked, cure);
+    match (shard.jicofo, shard.seen.jicofo_http) {
+        (None, Some(false)) => {
+            add("Jicofo is stopped or has its HTTP port disabled, and bridges are not checked", cure);
+        }
+        (None, _) => add("Jicofo and the bridges are not checked", cure),
+        // The module is optional, and a site without it has all the checks that it can have.
+        _ if !settings.has_module => {}
+        (_, Some(_)) => add("bridges, and Jicofo's connection to Prosody, are not checked", cure),
+        _ => add("bridges are not checked", cure),
+    }
 
     if shard.guests_can_start.is_none() && shard.seen.jicofo_has_login == Some(false) {
         add("Jicofo requires no login, and it is not checked whether Prosody makes guests wait for a host", cure);

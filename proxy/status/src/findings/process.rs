@@ -7,7 +7,7 @@ use proxy_http::metrics::FrontRefusal;
 use router_core::registry::NameConflict;
 
 use super::{
-    CertificateRow, Facts, Finding, ProcessFacts,
+    Advice, CertificateRow, Facts, Finding, ProcessFacts,
     Severity::{Critical, Info, Warning},
     SeverityExt, count,
     gaps::Gap,
@@ -57,13 +57,7 @@ pub(super) fn check(facts: &Facts<'_>, found: &mut Vec<Finding>) {
         let cause = format!("the last reload was refused: {}", error.lines().next().unwrap_or_default());
         found.push(Warning.finding("reload", cause, advice));
     }
-    if let Some(error) = &process.file_error
-        && !process.refused_reload.as_ref().is_some_and(|(refusal, _)| refusal.starts_with(error))
-    {
-        let cause = format!("the proxy would not start with its configuration: {error}");
-        let cure = "Correct it before the next restart or reboot. 'sudo roompin-proxy check' lists all errors.";
-        found.push(Warning.finding("configuration", cause, cure));
-    }
+    check_files(facts, found);
 
     if process.snapshot_failures > 0 {
         let cure = "Check the permissions and the free space of snapshot.path. The log has the error.";
@@ -96,6 +90,24 @@ pub(super) fn check(facts: &Facts<'_>, found: &mut Vec<Finding>) {
         found.push(
             Critical.finding("relay", format!("connections cannot be relayed: {error}"), cure).about(&relay.name),
         );
+    }
+}
+
+/// Reports the files that the proxy cannot use as they are on disk now.
+fn check_files(facts: &Facts<'_>, found: &mut Vec<Finding>) {
+    let process = &facts.process;
+    for (setting, error) in &process.list_errors {
+        let cause = format!("{setting} is unusable, so its earlier entries are still in force: {error}");
+        let cure = "Correct the file, which then takes effect by itself. Until then, the proxy would not start again.";
+        found.push(Warning.finding("configuration", cause, cure));
+    }
+
+    if let Some(error) = &process.file_error
+        && !process.refused_reload.as_ref().is_some_and(|(refusal, _)| refusal.starts_with(error))
+        && !process.list_errors.iter().any(|(_, of_list)| error.contains(of_list))
+    {
+        let cause = format!("the proxy would not start with its configuration: {error}");
+        found.push(Warning.finding("configuration", cause, Advice::CorrectFile.text(facts.settings.installation)));
     }
 }
 

@@ -1,14 +1,15 @@
 //! Findings about replicas that are unreachable or disagree.
 
-use std::{collections::BTreeMap, time::Duration};
+use std::{collections::BTreeMap, net::SocketAddr, time::Duration};
 
+use proxy_base::installation::Installation;
 use proxy_routing::replicas::{
     mesh::LinkOutcome,
     reports::{CLOCK_TOLERANCE, Setup, ShardIdentity},
 };
 
 use super::{
-    Facts, Finding,
+    Advice, Facts, Finding, ReplicaFacts,
     Severity::{Critical, Info, Warning},
     SeverityExt,
     facts::ROOM_SETTINGS,
@@ -55,8 +56,9 @@ pub(super) fn check(facts: &Facts<'_>, found: &mut Vec<Finding>) {
         found.push(Warning.finding("replicas_apart", cause, "Restart this replica, and report the fault."));
     }
 
-    let delay = if replicas.was_linked { ROLLOUT_DELAY } else { SHORT_DELAY };
-    found.extend(replicas.unreachable.iter().map(|(address, why)| unreachable(*why, delay).about(address)));
+    for (&address, &why) in &replicas.unreachable {
+        found.push(unreachable(replicas, address, why, facts.settings.installation).about(&address));
+    }
 
     for (address, report) in replicas.peers.iter().filter_map(|(address, report)| Some((address, report.as_ref()?))) {
         if report.condition.is_isolated {
@@ -79,7 +81,7 @@ pub(super) fn check(facts: &Facts<'_>, found: &mut Vec<Finding>) {
     }
 }
 
-fn unreachable(why: LinkOutcome, delay: Duration) -> Finding {
+fn unreachable(replicas: &ReplicaFacts, address: SocketAddr, why: LinkOutcome, installation: Installation) -> Finding {
     if let Some(refusal) = why.refusal() {
         // The replica that has started later stays unready. If both serve, the shard module counts them.
         let cause = format!("the replica shares no pins with this one: {refusal}");
@@ -91,15 +93,24 @@ fn unreachable(why: LinkOutcome, delay: Duration) -> Finding {
     }
 
     let cause = "the replica is unreachable; if it is running, rooms split and it misses changes made with ctl";
-    let cure = "Start it, open its mesh port (cluster.listen) in the firewall, or correct cluster.peers.";
-    Warning.finding("replicas_apart", cause, cure).after(delay)
+    let finding = Warning.finding("replicas_apart", cause, Advice::ReachReplica.text(installation));
+
+    // After a rollout, DNS goes on listing the old pods for a while.
+    let has_failed = replicas.has_lost_member || replicas.peers.iter().any(|(member, _)| *member == address);
+    if !replicas.was_linked {
+        finding.after(SHORT_DELAY)
+    } else if installation == Installation::Pod && !has_failed {
+        finding.if_it_lasts(ROLLOUT_DELAY)
+    } else {
+        finding.after(ROLLOUT_DELAY)
+    }
 }
 
 fn compare(ours: &Setup, theirs: &Setup) -> Vec<Finding> {
     let causes = match (&ours.shards, &theirs.shards) {
         (Some(ours), Some(theirs)) => compare_shards(ours, theirs),
         _ if ours.shard_count == theirs.shard_count => Vec::new(),
-        _ => vec![format!("it has {} shards, and this replica has {}", theirs.shard_count, ours.shard_count)],
+        _ => vec![format!("that replica lists {} shards, but this one lists {}", theirs.shard_count, ours.shard_count)],
     };
     let cure = "List the same shards under the same names on all replicas, and reload them.";
     let mut found: Vec<_> = causes.into_iter().map(|cause| Critical.finding("replicas_differ", cause, cure)).collect();
@@ -108,7 +119,7 @@ fn compare(ours: &Setup, theirs: &Setup) -> Vec<Finding> {
         let Some(other) = theirs.settings.get(name).filter(|other| *other != value) else { continue };
 
         let severity = if ROOM_SETTINGS.contains(&name.as_str()) { Critical } else { Warning };
-        let cause = format!("{name} is {other} there, and {value} on this replica");
+        let cause = format!("{name} is {other} on that replica, but {value} on this one");
         found.push(severity.finding("replicas_differ", cause, "Use the same value on all replicas, and reload them."));
     }
     found
@@ -130,26 +141,23 @@ fn compare_shards(ours: &Shards, theirs: &Shards) -> Vec<String> {
             .map_or_else(|| is_swapped() && is_mutual(), |(own, other)| own != other)
     };
 
-    let cases: [(&str, Vec<_>); 3] = [
-        (
-            "that replica lacks, and refuses the rooms of,",
-            ours.keys().filter(|name| !theirs.contains_key(*name)).collect(),
-        ),
-        (
-            "this replica lacks, and refuses the rooms of,",
-            theirs.keys().filter(|name| !ours.contains_key(*name)).collect(),
-        ),
-        (
-            "rooms split, because that replica uses another server as",
-            ours.keys().filter(|name| is_another_server(name)).collect(),
-        ),
-    ];
+    let names = |shards: &Shards, is_selected: &dyn Fn(&String) -> bool| {
+        let names: Vec<_> = shards.keys().filter(|name| is_selected(name)).collect();
+        (!names.is_empty()).then(|| list(&names))
+    };
 
-    cases
-        .iter()
-        .filter(|(_, names)| !names.is_empty())
-        .map(|(cause, names)| format!("{cause} {}", list(names)))
-        .collect()
+    let causes = [
+        names(ours, &|name| !theirs.contains_key(name))
+            .map(|names| format!("that replica does not list {names}, so its clients cannot join the rooms there")),
+        names(theirs, &|name| !ours.contains_key(name)).map(|names| {
+            format!(
+                "that replica lists {names}, but this one does not, so this one's clients cannot join the rooms there"
+            )
+        }),
+        names(ours, &is_another_server)
+            .map(|names| format!("that replica and this one use different servers for {names}, so rooms split")),
+    ];
+    causes.into_iter().flatten().collect()
 }
 
 #[cfg(test)]

@@ -8,7 +8,7 @@ use proxy_routing::metrics::CheckFailure;
 use router_core::shard::ShardState;
 
 use super::{
-    Facts, Finding, Settings,
+    Advice, Facts, Finding,
     Severity::{Critical, Info, Warning},
     SeverityExt, ShardFacts, audit, gaps, joins, meeting,
 };
@@ -18,8 +18,6 @@ const SETTLING_DELAY: Duration = Duration::from_secs(5);
 /// Grace period for the findings of a shard that may be awaiting removal. A shard that the controller deletes stays
 /// listed in discovery for about 30 s.
 const REMOVAL_DELAY: Duration = Duration::from_secs(60);
-const KEY_CURE: &str = "Give the shard the key in shard_module.key_file, with 'roompin-shard setup --key-file -' or as \
-                        the file /etc/roompin/shard.key, readable by Prosody's user.";
 
 pub(super) fn check(site: &Facts<'_>, found: &mut Vec<Finding>) {
     let has_working_shard = site.shards.iter().any(ShardFacts::works);
@@ -27,7 +25,7 @@ pub(super) fn check(site: &Facts<'_>, found: &mut Vec<Finding>) {
     for facts in &site.shards {
         let is_replaced = has_working_shard && !blocks_participants(facts);
 
-        for mut finding in check_one(site.settings, facts, site.process.now_ms) {
+        for mut finding in check_one(site, facts) {
             if is_replaced && finding.is_shard_fault && finding.view.severity == Critical {
                 finding.view.severity = Warning;
             }
@@ -43,16 +41,18 @@ fn blocks_participants(facts: &ShardFacts<'_>) -> bool {
     has_calls && facts.shard.only_carries_calls() && !ends_calls
 }
 
-fn check_one(settings: &Settings, facts: &ShardFacts<'_>, now_ms: i64) -> impl Iterator<Item = Finding> {
-    let shard = facts.shard;
-    let mut found = Vec::from_iter(check_state(settings, facts));
+fn check_one(site: &Facts<'_>, facts: &ShardFacts<'_>) -> impl Iterator<Item = Finding> {
+    let (settings, shard, now_ms) = (site.settings, facts.shard, site.process.now_ms);
+    let mut found = Vec::from_iter(check_state(site, facts));
+    // These findings keep their severity while the shard is out of service.
+    let mut of_site = Vec::new();
     found.extend(check_name(facts));
 
     // Skip the other checks for an unreachable shard, because they would all fail for the same reason.
     if shard.health != ShardState::Down && !shard.addresses.is_empty() {
         found.extend(check_speed(facts));
         if !shard.is_silent() {
-            found.extend(facts.module.and_then(check_module));
+            found.extend(check_module(facts));
             found.extend(check_module_version(facts));
         }
         found.extend(joins::check_shard(facts));
@@ -61,6 +61,10 @@ fn check_one(settings: &Settings, facts: &ShardFacts<'_>, now_ms: i64) -> impl I
         found.extend(joins::check_misrouted(facts));
         found.extend(gaps::check_internals(facts));
         audit::check(&facts.audit, now_ms, &mut found);
+
+        let is_front = settings.has_local_front && shard.addresses.iter().any(|address| address.ip().is_loopback());
+        let list = if is_front { &mut of_site } else { &mut found };
+        list.extend(audit::check_certificate(&facts.audit, is_front, now_ms));
 
         match (&settings.jitsi, &facts.assessment) {
             (Some(jitsi), Some(assessment)) => meeting::check(settings, jitsi, facts, assessment, &mut found),
@@ -82,15 +86,16 @@ fn check_one(settings: &Settings, facts: &ShardFacts<'_>, now_ms: i64) -> impl I
     let has_passed = facts.assessment.as_ref().is_some_and(|it| it.has_passed);
     let has_failed = has_passed && shard.discovery == ShardState::Down && shard.operator.is_none();
 
-    found.into_iter().map(move |finding| match finding.about(&shard.name) {
+    let of_shard = found.into_iter().map(move |finding| match finding {
         finding if has_failed => finding.after(REMOVAL_DELAY),
         finding if is_in_maintenance => finding.with_severity(Info),
         finding => finding,
-    })
+    });
+    of_shard.chain(of_site).map(move |finding| finding.about_shard(&shard.name))
 }
 
 /// Reports a problem with the shard's state, unless the meeting check or its slowness has caused that state.
-fn check_state(settings: &Settings, facts: &ShardFacts<'_>) -> Option<Finding> {
+fn check_state(site: &Facts<'_>, facts: &ShardFacts<'_>) -> Option<Finding> {
     let shard = facts.shard;
     let is_outvoted = shard.votes.is_some_and(|votes| !votes.has_down_majority());
     let state = || format!("the shard is {}: {}", shard.state.as_str(), shard.why);
@@ -109,9 +114,18 @@ fn check_state(settings: &Settings, facts: &ShardFacts<'_>) -> Option<Finding> {
                 true => "this replica has not discovered the shard, and refuses its rooms",
                 false => "discovery no longer lists the shard, which is kept until its calls end",
             };
-            let cure = "If you have removed the shard, it disappears once it has no rooms. Otherwise, check its DNS record \
-                        or Service, or move its rooms with 'ctl down SHARD'.";
+            let cure = if site.is_listed_by_peer(shard) {
+                "Another replica lists the shard. Compare their sources under shards, and check this replica's access \
+                 to DNS or Kubernetes. If you are removing the shard, do so on all replicas."
+            } else {
+                "If you have removed the shard, it disappears once it has no rooms. Otherwise, check its DNS record or \
+                 Service, or move its rooms with 'ctl down SHARD'."
+            };
             Warning.finding("not_listed", cause, cure).after(SETTLING_DELAY)
+        }
+        _ if !shard.present => {
+            let cure = "It disappears once it has no calls, and no replica lists it.";
+            Info.finding("out_of_service", "the shard is no longer listed", cure)
         }
         _ if shard.is_withdrawn() => {
             let cure = match (shard.operator, shard.override_weight) {
@@ -138,7 +152,7 @@ fn check_state(settings: &Settings, facts: &ShardFacts<'_>) -> Option<Finding> {
         (Some(problem), _) => {
             // Without a `jitsi` section, the server may not run Jitsi and so have no `/http-bind` for the health check.
             // The problem is then usually only informational.
-            let severity = if settings.jitsi.is_some() { Warning } else { Info };
+            let severity = if site.settings.jitsi.is_some() { Warning } else { Info };
             severity.finding("health_check", problem, cure_for(facts))
         }
         (None, _) => return None,
@@ -177,9 +191,7 @@ fn cure_for(facts: &ShardFacts<'_>) -> &'static str {
             "Check that the machine and its nginx are running, and check the firewall. If it stays off, remove its DNS \
              record, to which visitors still go."
         }
-        CheckFailure::Connection => {
-            "Check that the shard's machine and its nginx are running, and check its address and the firewall."
-        }
+        CheckFailure::Connection => facts.advise(Advice::ReachShard),
         CheckFailure::Loop => LOOP_CURE,
         CheckFailure::Overload => {
             "Check nginx's error log and worker_connections, and exempt the proxies from limit_req and limit_conn."
@@ -190,24 +202,22 @@ fn cure_for(facts: &ShardFacts<'_>) -> &'static str {
         }
         CheckFailure::Request => {
             "Check jitsi.domain, jitsi.path and probes.http, nginx's access rules, and that Prosody has this \
-             VirtualHost with the bosh module. On Debian, prosody.cfg.lua must Include conf.d."
+             VirtualHost with the bosh module. prosody.cfg.lua must Include conf.d."
         }
     }
 }
 
-fn check_module(status: Status) -> Option<Finding> {
+fn check_module(facts: &ShardFacts<'_>) -> Option<Finding> {
+    let status = facts.module?;
     let cure = match status {
         Status::Connected => return None,
         Status::Unreachable => "Check that Prosody runs, and that nginx forwards /http-bind to it without limit_req.",
-        Status::Missing => {
-            "Install roompin-shard there, and run 'roompin-shard setup' with --restart. Without that package, enable \
-             the module on the main MUC component and restart Prosody. nginx must forward /http-bind."
-        }
+        Status::Missing => facts.advise(Advice::InstallModule),
         Status::NotForwarded => {
             "If the site requires a password or is below a path, set jitsi.credentials_file or jitsi.path. Otherwise, \
              check jitsi.domain, and that nginx forwards /http-bind for the proxies."
         }
-        Status::NoKey | Status::WrongKey => KEY_CURE,
+        Status::NoKey | Status::WrongKey => facts.advise(Advice::InstallKey),
         Status::Incompatible => "Install the module of this release.",
     };
 
@@ -238,9 +248,7 @@ fn check_module_version(facts: &ShardFacts<'_>) -> Option<Finding> {
     // A shard that is draining is usually being replaced already.
     let severity = if facts.shard.is_withdrawn() { Info } else { Warning };
     let cause = format!("the shard module has version {version:.20}, which is older than this proxy's {own}");
-    let cure = "Install the new module if you have not yet, drain the shard, and restart Prosody and Jicofo. On Kubernetes, the controller \
-        replaces the shard. The changelog lists security fixes.";
-    Some(severity.finding("module", cause, cure))
+    Some(severity.finding("module", cause, facts.advise(Advice::UpdateModule)))
 }
 
 /// Compares two versions by their three numbers, and ignores a prerelease's suffix.

@@ -56,7 +56,15 @@ pub(super) fn assess(facts: &Facts<'_>, findings: &[Finding]) -> Option<(Surviva
     });
 
     let is_checked = facts.shards.iter().all(|it| it.shard.state == ShardState::Down || it.assessment.is_some());
-    let (survives, text) = if !missing.is_empty() {
+    let is_set_up = is_set_up(facts);
+    let (survives, text) = if !is_set_up {
+        let text = if has_second_shard {
+            "If a shard fails, its meetings move to another shard, and their pages reload."
+        } else {
+            "If a shard fails, no other shard may be left to take its meetings."
+        };
+        (Some(false), text.into())
+    } else if !missing.is_empty() {
         let lacks_only_shard = !has_second_shard && !destinations.is_empty() && missing.len() == 1;
         let result = describe_loss(facts, &destinations, lacks_only_shard, is_checked);
         (Some(false), format!("{result}. Missing: {}.", missing.join("; ")))
@@ -66,7 +74,14 @@ pub(super) fn assess(facts: &Facts<'_>, findings: &[Finding]) -> Option<(Surviva
         let need = if facts.settings.jitsi.is_some() { "a result of the meeting check" } else { "the jitsi section" };
         (None, format!("Whether a meeting would survive the loss of its shard is unknown without {need}."))
     };
-    Some((Survival { survives, missing, text, prediction }, obstacle))
+    Some((Survival { set_up: Some(is_set_up), survives, missing, text, prediction }, obstacle))
+}
+
+/// Returns whether the operator has installed any part of what lets meetings survive. Otherwise, the proxy only has
+/// HAProxy's job, and nothing is missing for that.
+fn is_set_up(facts: &Facts<'_>) -> bool {
+    let has_script = |it: &ShardFacts<'_>| it.assessment.as_ref().is_some_and(|check| check.seen.site.has_script);
+    facts.settings.has_module || !facts.settings.rejoin.muc_domains.is_empty() || facts.shards.iter().any(has_script)
 }
 
 /// Returns the gaps, each with the shards that have it. A gap of the whole site names none.

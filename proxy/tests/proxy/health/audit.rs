@@ -22,11 +22,12 @@ use crate::{
 const HOUR: Duration = Duration::from_secs(3600);
 
 /// A TLS server in front of `upstream`. Its directory has the certificate as `tls.crt`, and its issuer as `ca.crt`.
-async fn tls_server(name: &str, hours_left: u32, upstream: SocketAddr) -> (Port, Process) {
+async fn tls_server(name: &str, hours_left: i32, upstream: SocketAddr) -> (Port, Process) {
     let authority = authority();
 
     let mut params = CertificateParams::new([name.to_owned()]).unwrap();
-    params.not_after = date_time_ymd(1970, 1, 1) + UNIX_EPOCH.elapsed().unwrap() + HOUR * hours_left;
+    let (now, time) = (date_time_ymd(1970, 1, 1) + UNIX_EPOCH.elapsed().unwrap(), HOUR * hours_left.unsigned_abs());
+    params.not_after = if hours_left < 0 { now - time } else { now + time };
     let key = KeyPair::generate_for(&PKCS_ECDSA_P256_SHA256).unwrap();
     let certificate = params.signed_by(&key, &authority).unwrap();
 
@@ -101,13 +102,33 @@ async fn expiry_of_a_shards_certificate_is_announced_only_if_it_would_matter() {
         assert!(has_metric().await);
 
         assert!(proxy.reload(&with(harmless)).await);
-        until_status(&proxy, 0, "No problem found").await;
+        until_status(&proxy, 0, "Healthy").await;
         assert!(!has_metric().await);
     }
 
     // The shard's nginx is also in front of the proxy.
     assert!(proxy.reload(&(with("verify: false") + "front: {trusted_proxies: [127.0.0.1]}\n")).await);
     until_status(&proxy, 1, "a: its certificate expires in 5 days").await;
+}
+
+#[tokio::test]
+#[ignore = "needs Prosody and nginx: make test-all"]
+async fn expired_certificate_is_critical_if_browsers_get_it() {
+    let Shards(a, b) = Shards::start(OPEN, OPEN).await;
+    let (expired, valid) =
+        tokio::join!(tls_server("meet.example", -1, a.address()), tls_server("meet.example", 2000, b.address()));
+
+    let list =
+        format!("[{{name: a, address: '{}'}}, {{name: b, address: '{}'}}]", expired.0.address(), valid.0.address());
+    let site = "jitsi: {domain: meet.example}\nfront: {trusted_proxies: [127.0.0.1]}";
+    let proxy = TestProxy::start(&format!("shards: {{static: {list}, tls: {{verify: false}}}}\n{site}\n")).await;
+
+    // The nginx of a drained shard still receives the site's visitors.
+    for command in ["ctl ready a", "ctl drain a"] {
+        assert_eq!(run(&proxy, command).await.0, 0);
+        until_status(&proxy, 2, "a: its certificate has expired, so browsers refuse the site").await;
+        assert_eq!(proxy.get("/roompin:health").await.status, 503);
+    }
 }
 
 #[tokio::test]
@@ -127,7 +148,7 @@ async fn addresses_of_one_shard_must_lead_to_one_prosody() {
     proxy.until_state("jitsi", "draining").await;
 
     assert!(proxy.reload(&with(second_web.address())).await);
-    until_status(&proxy, 0, "No problem found").await;
+    until_status(&proxy, 0, "Healthy").await;
     proxy.until_state("jitsi", "ready").await;
 }
 

@@ -59,9 +59,9 @@ async fn correct_sites_raise_no_alarm_during_a_reload_a_drain_and_an_upgrade() {
         let proxy = TestProxy::start(&configuration(false)).await;
         assert_eq!(destinations(&proxy).await, "ab");
         until_status(&proxy, 0, &format!("not checked  {shown}  ")).await;
-        until_status(&proxy, 0, "bridges are not checked").await;
 
         assert!(proxy.reload(&configuration(true)).await);
+        until_status(&proxy, 0, &format!("ok      1        {shown}  ")).await;
         until_status(&proxy, 0, "Healthy").await;
 
         let mut upgrades = Upgrades::default();
@@ -108,7 +108,10 @@ async fn failing_shard_keeps_its_rooms_and_gets_new_ones_only_if_all_fail() {
             until_status(&proxy, 2, "no meeting can start on any shard").await;
             // The emptier shard gets the first rooms.
             until("both shards get rooms", async || destinations(&proxy).await == "ab").await;
-            assert_eq!(proxy.metric("roompin_findings{kind=\"no_meeting\",severity=\"critical\"}").await, 1.0);
+            assert_eq!(
+                proxy.metric("roompin_findings{kind=\"no_meeting\",severity=\"critical\",shard=\"\"}").await,
+                1.0
+            );
 
             shards.0.set_fault("");
             shards.1.set_fault("");

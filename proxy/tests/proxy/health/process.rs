@@ -8,13 +8,18 @@ use std::{
     },
 };
 
+use tokio::io::AsyncReadExt;
+use tokio_rustls::TlsAcceptor;
 use tokio_tungstenite::{connect_async, tungstenite::client::IntoClientRequest};
 
 use super::{run, until_status};
-use crate::support::{
-    Port,
-    proxy::TestProxy,
-    shards::{fixed, stub},
+use crate::{
+    support::{
+        Port,
+        proxy::TestProxy,
+        shards::{fixed, stub},
+    },
+    tls::server::server_config,
 };
 
 /// Starts a server that responds with the returned status.
@@ -60,6 +65,26 @@ async fn shard_that_leads_back_to_the_proxy_is_named_before_any_client_fails() {
         }
     });
     until_status(&proxy, 1, "address leads back to the proxy").await;
+}
+
+#[tokio::test]
+async fn shard_that_drops_a_tls_connection_is_described_plainly() {
+    let pem = testkit::tls::loopback_pem_file(&rcgen::PKCS_ECDSA_P256_SHA256).unwrap();
+    let acceptor = TlsAcceptor::from(Arc::new(server_config(pem.path(), pem.path(), rustls::DEFAULT_VERSIONS)));
+
+    let port = Port::reserve();
+    let listener = tokio::net::TcpListener::bind(port.address()).await.unwrap();
+    tokio::spawn(async move {
+        while let Ok((tcp, _)) = listener.accept().await {
+            let handshake = acceptor.accept(tcp);
+            tokio::spawn(async move { handshake.await?.read(&mut [0; 4096]).await });
+        }
+    });
+
+    let shards = format!("shards: {{static: [{{name: a, address: '{}'}}], tls: {{verify: false}}}}\n", port.address());
+    let proxy = TestProxy::start(&(shards + "probes: {}\n")).await;
+    until_status(&proxy, 2, "the server has closed the connection").await;
+    assert!(!proxy.process.log().contains("docs.rs"));
 }
 
 #[tokio::test]

@@ -85,7 +85,8 @@ async fn every_replica_reports_a_disagreement() {
         .await;
 
     for replica in 0..2 {
-        until_status(cluster.proxy(replica), 0, "replica lacks, and refuses the rooms of, s1").await;
+        let cause = ["that replica does not list s1, so", "that replica lists s1, but this one does not"][replica];
+        until_status(cluster.proxy(replica), 0, cause).await;
         until_status(cluster.proxy(replica), 0, "rooms.parameter is").await;
     }
 }
@@ -157,6 +158,7 @@ async fn stalled_rollout_is_a_warning() {
 #[tokio::test]
 async fn replica_that_finds_no_shard_is_a_warning_while_another_serves() {
     let mut cluster = TestCluster::of(1, 1).await;
+    cluster.proxy(0).visit("board").await;
     let dns = DnsServer::start().await;
     let mut config = cluster.replica_config(cluster.mesh_addresses());
     config.shards = format!("shards: {{dns: [{{srv: _http._tcp.none.test, servers: [\"{}\"]}}]}}\n", dns.address());
@@ -166,7 +168,10 @@ async fn replica_that_finds_no_shard_is_a_warning_while_another_serves() {
     until_status(cluster.proxy(0), 1, "this replica has found no shard").await;
     assert_eq!(cluster.proxy(0).get("/roompin:health").await.status, 200);
     let status = run(cluster.proxy(0), "ctl status").await.1;
-    assert!(!status.contains("replica lacks"), "this pending finding would become critical: {status}");
+    assert!(!status.contains("replicas_differ"), "this pending finding would become critical: {status}");
+
+    until_status(cluster.proxy(1), 1, "Another replica lists the shard").await;
+    assert!(!run(cluster.proxy(1), "ctl status").await.1.contains("ctl down"), "that would stop a working shard");
 
     cluster.replicas[0].proxy.process.kill();
     until_status(cluster.proxy(1), 2, "no shard accepts new rooms").await;

@@ -40,7 +40,7 @@ enum State {
 async fn start(state: State) -> (Shards, String) {
     use State::{InGrace, Open, WithoutBridge, WithoutJicofo};
 
-    let jicofo = "location /conference-request/ { if (-f $document_root/no-jicofo) { return 502; } return 200; }";
+    let jicofo = "location = /conference-request/v1 { if (-f $document_root/no-jicofo) { return 502; } return 200; }";
     let site = format!("{SITE} {jicofo}");
     let (login, fields) = if matches!(state, Open | WithoutJicofo) { (TOKEN, "login: jwt") } else { (OPEN, "") };
     let login_of_a = if state == Open { OPEN } else { login };

@@ -15,6 +15,9 @@ const LOGIN_DENIALS: u32 = 5;
 /// Request that reveals whether Jicofo requires a login. If it does, it responds with `session-invalid`, and otherwise
 /// with `feature-not-implemented`.
 const LOGOUT: &str = "<logout xmlns='http://jitsi.org/protocol/focus' session-id='roompin-probe'/>";
+const HTTP_PATH: &str = "/conference-request/v1";
+/// A path that Jicofo does not have.
+const UNKNOWN_HTTP_PATH: &str = "/conference-request/v1/roompin-probe";
 
 impl Inspector {
     pub(in crate::meeting_check) async fn ping_jicofo(&mut self, target: Target<'_>) {
@@ -87,12 +90,14 @@ impl Inspector {
     /// Returns whether Jicofo responds over HTTP, or `None` if that is unknown. Debian's nginx configuration forwards
     /// `/conference-request/v1` to Jicofo, which responds even if it has not logged in to Prosody.
     async fn ping_over_http(&mut self, target: Target<'_>) -> Option<bool> {
-        if !self.seen.has_http_api && self.http_tried == self.seen.inspected {
+        let is_first_of_inspection = self.http_tried != self.seen.inspected;
+        if !self.seen.has_http_api && !is_first_of_inspection {
             return None;
         }
         self.http_tried = self.seen.inspected;
 
-        let responds = match self.web.fetch(target, Method::OPTIONS, "/conference-request/v1").await {
+        let responds = match self.web.fetch(target, Method::OPTIONS, HTTP_PATH).await {
+            Ok((200, _)) if is_first_of_inspection && self.accepts_any_path(target).await => None,
             Ok((200, _)) => Some(true),
             Ok((502 | 504, _)) => Some(false),
             Ok(_) => None,
@@ -105,5 +110,13 @@ impl Inspector {
         self.seen.has_http_api = responds.is_some_and(|responds| responds || self.seen.has_http_api);
         self.seen.jicofo_http = responds;
         if self.seen.has_http_api { responds } else { None }
+    }
+
+    /// Returns whether the web server itself responds with status 200, which then says nothing about Jicofo.
+    async fn accepts_any_path(&mut self, target: Target<'_>) -> bool {
+        match self.web.fetch(target, Method::OPTIONS, UNKNOWN_HTTP_PATH).await {
+            Ok((status, _)) => status == 200,
+            Err(_) => !self.seen.has_http_api,
+        }
     }
 }

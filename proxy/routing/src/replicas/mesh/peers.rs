@@ -68,15 +68,18 @@ pub(super) async fn run(shared: Arc<Shared>, targets: Arc<Targets>, mut peers: w
 
         let mut changes = shared.table.changes();
         loop {
-            let interval = if shared.table.is_empty() { shared.limits.refresh_alone } else { shared.limits.refresh };
+            // An address that fails may be that of a replaced pod, which the next lookup no longer returns.
+            let may_be_outdated = shared.table.is_empty() || !targets.failures().is_empty();
+            let interval = if may_be_outdated { shared.limits.refresh_alone } else { shared.limits.refresh };
             tokio::select! {
                 () = tokio::time::sleep_until(started + early_delay.unwrap_or(interval)) => break,
                 changed = peers.changed() => match changed {
                     Ok(()) => break,
                     Err(_) => return,
                 },
-                // Recompute the deadline, because a replica without links resolves the peer names more often.
+                // These two recompute the deadline.
                 _ = changes.changed() => {}
+                () = tokio::time::sleep(shared.limits.refresh_alone) => {}
             }
         }
     }

@@ -121,7 +121,11 @@ impl OverTcp for TlsToShard {
 
 impl AsyncRead for TlsToShard {
     fn poll_read(mut self: Pin<&mut Self>, cx: &mut Context<'_>, buf: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
-        Pin::new(&mut self.stream).poll_read(cx, buf)
+        // The message of rustls for a missing `close_notify` is a link to its manual.
+        Pin::new(&mut self.stream).poll_read(cx, buf).map_err(|error| match error.kind() {
+            kind @ io::ErrorKind::UnexpectedEof => io::Error::new(kind, "the server has closed the connection"),
+            _ => error,
+        })
     }
 }
 

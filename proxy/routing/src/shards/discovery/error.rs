@@ -108,9 +108,7 @@ impl DiscoveryError {
     /// Returns what the operator should do.
     pub(crate) fn cure(&self) -> &'static str {
         match self {
-            Self::NoService { .. } => {
-                "Correct selector or namespace. 'kubectl get services --show-labels' lists the labels."
-            }
+            Self::NoService { .. } => "Compare selector and namespace with the labels of the shards' Services.",
             Self::NoLabel { .. } => "Correct pod_label, or give the pod that label with its shard's name.",
             Self::Name { .. } => "Rename the SRV target, or correct the label that names the shard.",
             Self::NoAddress { .. } => "Start its web server, or correct its address record or the source's port.",
