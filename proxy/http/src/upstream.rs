@@ -51,8 +51,12 @@ pub(crate) async fn dial(
     client: Option<(SocketAddr, SocketAddr)>,
     on_failure: impl Fn(&Routed),
 ) -> Result<Dialled, Refusal> {
+    let mut is_retry = false;
     loop {
         let address = next_address(shared, routed, permit, attempts).await?;
+        if std::mem::replace(&mut is_retry, true) {
+            shared.counters(routed).record_retry();
+        }
 
         let began = Instant::now();
         let result = connect::to(shared, routed, attempts, address, client).await;

@@ -58,14 +58,14 @@ async fn metrics_page_is_current() {
     let ([media, bridge], filter) = (ports.each_ref().map(Port::address), metrics::LOG_FILTER);
     let (proxy, _shard) = TestProxy::with_stub(&format!(
         "log: {{format: json, level: \"{filter}\"}}\n\
-         metrics: {{haproxy_names: {{}}}}\n\
+         metrics: {{haproxy_names: {{}}}}\nprobes: {{http: off}}\nupstream: {{shard_connections: 10}}\n\
          media: {{listen: \"{media}\", bridges: {{static: [{{name: first, address: \"{bridge}\"}}]}}}}\n"
     ))
     .await;
     // The log is written asynchronously, and the media router registers its metrics last.
     proxy.until_logged(&["routing media"]).await;
     until("the bridge has series", async || proxy.metrics().await.0.contains("roompin_media_bytes_total{")).await;
-    let scrape = proxy.metrics().await.0;
+    let scrape = proxy.until_metrics("the shard is checked", |all| all.0.contains("_check_status{")).await.0;
     let enumerated = ["direction", "outcome", "probe", "reason", "result"];
     metrics::check("roompin-proxy", &proxy.process.log(), &scrape, METRIC_GROUPS, &enumerated);
 }

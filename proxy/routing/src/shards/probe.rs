@@ -44,6 +44,7 @@ use self::{
     runner::Runner,
 };
 use super::{activity::Activity, connect::Connector};
+use crate::metrics::CheckStatus;
 
 /// The first check runs at a random time within this fraction of the interval, so that checks start soon but not all at
 /// once.
@@ -69,6 +70,18 @@ impl ProbeEvent {
     #[must_use]
     pub(crate) fn ok(&self) -> bool {
         self.result.is_ok()
+    }
+
+    pub(crate) fn status(&self) -> CheckStatus {
+        match &self.result {
+            Ok(()) if self.kind == ProbeKind::Tcp => CheckStatus::Connected,
+            Ok(()) => CheckStatus::Responded,
+            Err(ProbeError::Unreachable(_)) => CheckStatus::ConnectTimeout,
+            Err(ProbeError::Connect(_)) => CheckStatus::ConnectFailed,
+            Err(ProbeError::Timeout(_)) => CheckStatus::ResponseTimeout,
+            Err(ProbeError::Status(_)) => CheckStatus::WrongStatus,
+            Err(_) => CheckStatus::InvalidResponse,
+        }
     }
 }
 
