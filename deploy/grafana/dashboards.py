@@ -50,6 +50,22 @@ def stat(title, unit, query, note=None):
     return panel("stat", title, unit, (query, "__auto"), note=note)
 
 
+def if_absent(one, text):
+    """Makes a stat without a value show `text`, with no colour."""
+    defaults = one["fieldConfig"]["defaults"]
+    defaults["noValue"] = text
+    defaults["mappings"] = [{"type": "special", "options": {"match": "null+nan", "result": {"text": text, "color": "text"}}}]
+    return one
+
+
+def last_week(one):
+    """Makes a panel cover seven days in steps of at least an hour, whatever the dashboard's time range."""
+    one["timeFrom"] = "7d"
+    if one["type"] != "stat":
+        one["interval"] = "1h"
+    return one
+
+
 def graph(title, unit, *queries, note=None):
     return panel("timeseries", title, unit, *queries, note=note)
 
@@ -76,8 +92,7 @@ def monitored(one, limits, alert, absent="No data"):
     if one["type"] == "stat":
         one["options"]["colorMode"] = "value"
         defaults["decimals"] = 1 if defaults["unit"] == "percentunit" else 0
-        defaults["noValue"] = absent
-        defaults["mappings"] = [{"type": "special", "options": {"match": "null+nan", "result": {"text": absent, "color": "text"}}}]
+        if_absent(one, absent)
     else:
         defaults["custom"]["thresholdsStyle"] = {"mode": "dashed"}
     return one
@@ -157,8 +172,25 @@ def proxy():
 
     def findings(severity):
         # A series exists only after its first finding. The count is 0 only if a replica is scraped.
-        query = f'sum(max by (job, kind) (roompin_findings{{severity="{severity}", {p}}})) or 0 * count(roompin_build_info{{{p}}})'
+        query = f'sum(max by (job, kind, shard) (roompin_findings{{severity="{severity}", {p}}})) or 0 * count(roompin_build_info{{{p}}})'
         return stat(f"{severity.capitalize()} findings", "short", query, "Run `roompin-proxy ctl status` for the cause and the fix.")
+
+    def total(metric, window, by=""):
+        return f"sum{by and f' by ({by})'} (increase({metric}{{{p}}}[{window}]))"
+
+    def meetings(title, window):
+        return stat(title, "locale", f"round({total('roompin_meetings_total', window)})", "Rooms in which a participant has stayed for 10 seconds.")
+
+    def minutes(title, window):
+        return stat(title, "locale", f"round({total('roompin_participant_seconds_total', window)} / 60)")
+
+    def join_time(window, by=""):
+        return " / ".join(total(f"roompin_join_seconds_{part}", window, by) for part in ["sum", "count"])
+
+    def response_time(title, kind, note):
+        return graph(title, "s", *quantiles("roompin_response_seconds", f'kind="{kind}", {p}', "shard"), note=note)
+
+    joining = "From a client's request for a WebSocket until it has entered the conference."
 
     return dashboard(
         "roompin-proxy", "Roompin: proxies",
@@ -176,6 +208,10 @@ def proxy():
                 monitored(stat("Ready shards", "short", f'min(sum by (job, instance) (roompin_shard_state{{state="ready", {p}}}))',
                                "Shards that accept new rooms, on the replica that has the fewest."),
                           thresholds("red", (1, "green")), "RoompinNoShardReady"),
+                stat("Participants", "locale", f"sum(roompin_participants{{{p}}})"),
+                if_absent(stat("Mean join time (1 h)", "s", join_time("1h"), joining), "No joins"),
+                meetings("Meetings (24 h)", "1d"),
+                minutes("Participant-minutes (24 h)", "1d"),
                 join_steps(),
                 monitored(stat("Shards down", "short",
                                f'sum(max by (job, shard) (roompin_shard_state{{state="down", {p}}} * ignoring (state) roompin_shard_present{{{p}}}))',
@@ -192,26 +228,42 @@ def proxy():
                                f"(min(roompin_tls_certificate_expiry_timestamp_seconds{{{p}}}) - time()) / 86400",
                                "The certificate that expires first. There is no data if the proxies do not terminate TLS."),
                           thresholds("red", (1, "orange"), (14, "green")), "RoompinCertificateExpiring"),
-                area("Tunnels (open WebSockets) by shard", "short", (f"sum by (shard) (roompin_tunnels_open{{{p}}})", "{{shard}}"),
-                     note="Open WebSockets (tunnels). BOSH clients are not included."),
-                area("Rooms by shard", "short", (f"max by (shard) (roompin_pins{{{p}}})", "{{shard}}"),
-                     note="Pinned rooms, including empty rooms whose pin has not expired."),
-                graph("Findings by kind", "short", (f"max by (severity, kind) (roompin_findings{{{p}}})", "{{kind}} ({{severity}})"),
+                area("Participants by shard", "short", (f"sum by (shard) (roompin_participants{{{p}}})", "{{shard}}")),
+                graph("Join time by shard", "s", (join_time("10m", "shard"), "{{shard}}"), note=f"{joining} The mean of ten minutes."),
+                area("Room moves by cause", "short", (total("roompin_pins_moved_total", "5m", "cause"), "{{cause}}"),
+                     note="Moves in the last five minutes. `roompin-proxy ctl explain ROOM` shows a room's shard and its moves."),
+                area("Traffic by shard", "Bps", (f"sum by (shard) ({rate('roompin_shard_bytes_total', p)})", "{{shard}}"),
+                     note="Pages, files and signalling in both directions. Media is not included."),
+                graph("Slowest responses (p99)", "s",
+                      (f'histogram_quantile(0.99, sum by (le, kind) (rate(roompin_response_seconds_bucket{{kind!="bosh", {p}}}[10m])))', "{{kind}}"),
+                      note="Pages and WebSocket handshakes in the last ten minutes. The row for latency shows each shard, and BOSH."),
+                graph("Findings by kind", "short",
+                      (f"max by (severity, kind, shard) (roompin_findings{{{p}}})", "{{kind}} {{shard}} ({{severity}})"),
                       note="The kind `incident` means that a shard failed in the last hour."),
-                graph("Room moves and rejoins (5 min)", "short",
-                      (f"sum(increase(roompin_pins_moved_away_total{{{p}}}[5m]))", "rooms moved"),
-                      (f"sum(increase(roompin_rejoin_requests_total{{{p}}}[5m]))", "rejoin requests to clients")),
             ]),
+            ("Last week", [last_week(one) for one in [
+                meetings("Meetings", "7d"),
+                minutes("Participant-minutes", "7d"),
+                stat("Traffic", "decbytes", total("roompin_shard_bytes_total", "7d"), "Media is not included."),
+                stat("Room moves", "locale", f"round({total('roompin_pins_moved_total', '7d')})"),
+                area("Meetings started per hour", "short", (f"3600 * sum(rate(roompin_meetings_total{{{p}}}[$__interval]))", "meetings")),
+                area("Mean participants by shard", "short",
+                     (f"sum by (shard) (rate(roompin_participant_seconds_total{{{p}}}[$__interval]))", "{{shard}}")),
+            ]]),
             ("Joins and telephone calls", [
                 graph("Join attempts", "cps",
                       (f'sum by (step) (rate(roompin_join_attempts_total{{step!="media", {p}}}[$__rate_interval]))', "{{step}}"),
                       (f'sum(max by (job, shard) (rate(roompin_join_attempts_total{{step="media", {p}}}[$__rate_interval])))', "media")),
                 graph("Join failures by shard and step", "percentunit", (join_failures(p, "$__rate_interval", "shard, step"), "{{step}} {{shard}}")),
+                graph("Join time percentiles", "s", *quantiles("roompin_join_seconds", p), note=joining),
+                graph("Rejoin requests to clients (5 min)", "short", (total("roompin_rejoin_requests_total", "5m"), "requests")),
                 graph("Refused telephone calls (5 min)", "short", (f"sum(increase(roompin_calls_refused_total{{{p}}}[5m]))", "calls")),
                 graph("Shard module connected", "bool_yes_no", (f"min by (shard) (roompin_module_connected{{{p}}})", "{{shard}}"),
                       note="Whether every replica is connected to the shard's module. Needs `shard_module`."),
             ]),
             ("Rooms and shards", [
+                area("Rooms by shard", "short", (f"max by (shard) (roompin_pins{{{p}}})", "{{shard}}"),
+                     note="Pinned rooms, including empty rooms whose pin has not expired."),
                 monitored(graph("Pin table usage", "percentunit", (f"roompin_table_entries{{{p}}} / roompin_table_limit{{{p}}}", "{{instance}}"),
                                 note="At 100%, requests for new rooms receive status 503."),
                           rising(0.8, 1), "RoompinTableNearBound"),
@@ -228,11 +280,16 @@ def proxy():
                 area("Requests by shard", "reqps", (f"sum by (shard) ({rate('roompin_requests_total', p)})", "{{shard}}")),
                 graph("Rejected requests by reason", "reqps", (f"sum by (reason) ({rate('roompin_front_refusals_total', p)})", "{{reason}}")),
                 graph("Budget usage", "percentunit", (f"max by (budget) (roompin_budget_used_ratio{{{p}}})", "{{budget}}")),
+                area("Tunnels (open WebSockets) by shard", "short", (f"sum by (shard) (roompin_tunnels_open{{{p}}})", "{{shard}}"),
+                     note="A participant has two tunnels if the bridge uses a WebSocket, and none with BOSH."),
                 graph("WebSocket upgrades by outcome", "cps", (f"sum by (outcome) ({rate('roompin_tunnels_total', p)})", "{{outcome}}")),
                 graph("Closed WebSockets by reason", "cps", (f"sum by (reason) ({rate('roompin_tunnels_closed_total', p)})", "{{reason}}")),
                 graph("WebSocket throughput", "Bps", (f"sum by (direction) ({rate('roompin_tunnel_bytes_total', p)})", "{{direction}}")),
             ]),
             ("Latency and health checks", [
+                response_time("Page response time", "page", "Pages, files and all other requests except BOSH."),
+                response_time("WebSocket handshake time", "websocket", "Until the shard has responded to the upgrade."),
+                response_time("BOSH response time", "bosh", "Prosody holds an idle client's request for up to 60 seconds."),
                 graph("Routing latency", "s", *quantiles("roompin_decision_seconds", p)),
                 graph("Shard connect time", "s", *quantiles("roompin_connect_seconds", p, "shard")),
                 graph("Health check duration", "s", *quantiles("roompin_probe_duration_seconds", p, "probe")),
@@ -287,7 +344,7 @@ def controller():
     scraped = "Reported by Jitsi's own pods. Needs `metrics: true` in the Jitsi resource."
 
     def group(metric, of, legend):
-        return (f"sum by (namespace, shard, kind) (roompin_controller_group_{metric}{{{of}}})", f"{{{{shard}}}} {{{{kind}}}} {legend}")
+        return (f"sum by (namespace, shard, kind) (roompin_controller_group_{metric}{{{of}}})", f"{{{{namespace}}}}/{{{{shard}}}} {{{{kind}}}} {legend}")
 
     return dashboard(
         "roompin-controller", "Roompin: controller",
@@ -320,26 +377,29 @@ def controller():
                                f'sum(rate(roompin_controller_reconciles_total{{result="error", {c}}}[10m]))'
                                f" / sum(rate(roompin_controller_reconciles_total{{{c}}}[10m]))"),
                           rising(0.2, 0.5), "RoompinControllerErrors"),
-                *[area(title, "short", (f"sum by (namespace, shard) (roompin_controller_shard_{what}{{{g}}})", "{{shard}}"))
+                *[area(title, "short", (f"sum by (namespace, shard) (roompin_controller_shard_{what}{{{g}}})", "{{namespace}}/{{shard}}"))
                   for title, what in [("Participants", "people"), ("Conferences", "conferences")]],
                 monitored(graph("Highest bridge packet loss", "percentunit",
-                                *[(f"max by (namespace, apps_jit_si_shard) (jitsi_jvb_{way}_loss_fraction{{{pods}}})", f"{{{{apps_jit_si_shard}}}} {way}")
+                                *[(f"max by (namespace, apps_jit_si_shard) (jitsi_jvb_{way}_loss_fraction{{{pods}}})", f"{{{{namespace}}}}/{{{{apps_jit_si_shard}}}} {way}")
                                   for way in ["incoming", "outgoing"]], note=scraped),
                           rising(0.02, 0.05), "RoompinBridgesAtMost"),
                 graph("Warning events", "short", (f"sum by (reason) (increase(roompin_controller_warnings_total{{{c}}}[$__rate_interval]))", "{{reason}}"),
                       note="`kubectl get events` shows the message of each warning."),
             ]),
             ("Shards", [
-                area("Telephone calls", "short", (f"sum by (namespace, shard) (roompin_controller_shard_calls{{{g}}})", "{{shard}}")),
+                area("Telephone calls", "short", (f"sum by (namespace, shard) (roompin_controller_shard_calls{{{g}}})", "{{namespace}}/{{shard}}")),
                 area("Prosody sessions", "short",
                      (f"sum by (namespace, apps_jit_si_shard, app_kubernetes_io_component) (prosody_mod_c2s__connections{{{pods}}})",
-                      "{{apps_jit_si_shard}} {{app_kubernetes_io_component}}"), note=scraped + " BOSH sessions are not included."),
+                      "{{namespace}}/{{apps_jit_si_shard}} {{app_kubernetes_io_component}}"), note=scraped + " BOSH sessions are not included."),
                 graph("Desired shards by reason", "short",
-                      (f"sum by (namespace, jitsi, reason) (roompin_controller_jitsi_desired_shards{{{jitsi}}})", "{{jitsi}}: {{reason}}"),
+                      (f"sum by (namespace, jitsi, reason) (roompin_controller_jitsi_desired_shards{{{jitsi}}})", "{{namespace}}/{{jitsi}}: {{reason}}"),
                       note="The reason is `spec` without autoscaling, and otherwise `load`, `minimum`, `maximum` or `schedule`."),
-                graph("Shard load", "percentunit", (f"max by (namespace, jitsi) (roompin_controller_jitsi_stress{{{jitsi}}})", "{{jitsi}}"),
+                graph("Shard load", "percentunit", (f"max by (namespace, jitsi) (roompin_controller_jitsi_stress{{{jitsi}}})", "{{namespace}}/{{jitsi}}"),
                       note="Needs autoscaling. 100% is the target load."),
                 area("Shards by phase", "short", (f"sum by (phase) (roompin_controller_shards{{{c}}})", "{{phase}}")),
+                graph("Conditions of each Jitsi", "bool_yes_no",
+                      (f"max by (namespace, jitsi, condition) (roompin_controller_jitsi_condition{{{jitsi}}})", "{{namespace}}/{{jitsi}}: {{condition}}"),
+                      note="`kubectl describe jitsi` explains each condition. `ShardsShareNode` means that one node's failure would end several shards."),
                 graph("Draining shards", "short", (f"sum(roompin_controller_drains{{{c}}})", "shards")),
                 graph("Longest drain", "s",
                       (f"time() - (roompin_controller_oldest_drain_start_timestamp_seconds{{{c}}} > 0)", "duration"),
@@ -351,7 +411,7 @@ def controller():
                 graph("Bridge stress", "percentunit", group("stress", jvb, ""), note="Mean stress level of the ready bridges. Absent if none reports one."),
                 graph("Bridge scaling limits", "short", group("max", jvb, "maximum"), group("instances", jvb, "current"), group("min", jvb, "minimum")),
                 graph("Bridge bit rate", "bps",
-                      *[(f"sum by (namespace, apps_jit_si_shard) (jitsi_jvb_{way}_bitrate{{{pods}}})", f"{{{{apps_jit_si_shard}}}} {way}")
+                      *[(f"sum by (namespace, apps_jit_si_shard) (jitsi_jvb_{way}_bitrate{{{pods}}})", f"{{{{namespace}}}}/{{{{apps_jit_si_shard}}}} {way}")
                         for way in ["incoming", "outgoing"]], note=scraped),
             ]),
             ("Recorders", [

@@ -11,4 +11,5 @@ spec:
       app.kubernetes.io/name: roompin
       app.kubernetes.io/component: controller
   podMetricsEndpoints:
-    - {port: http, path: /metrics}
+    # The controller's label `namespace` is that of a Jitsi, and must not be replaced with the pod's.
+    - {port: http, path: /metrics, honorLabels: true}

@@ -12,14 +12,14 @@ spec:
         - alert: RoompinFindings
           # The alert takes its severity from the finding. The excluded findings have alerts of their own.
           expr: >-
-            max by (job, severity, kind) (roompin_findings{severity="critical",
+            max by (job, severity, kind, shard) (roompin_findings{severity="critical",
             kind!~"bridge_silent|local_errors|media_refused|no_shard|room_limit"}
             or roompin_findings{severity="warning", kind!~"certificate|discovery|reload|shard_down|snapshot"}
             or (roompin_findings{severity="warning", kind="certificate"}
             unless on (job, instance) ALERTS{alertname=~"RoompinCertificateExpiring|RoompinAcmeFailing"})) > 0
           for: 2m
           annotations:
-            summary: The proxies of {{ $labels.job }} have found a problem of the kind {{ $labels.kind }}.
+            summary: The proxies of {{ $labels.job }} have found a problem of the kind {{ $labels.kind }}{{ with $labels.shard }} on shard {{ . }}{{ end }}.
             description: Run 'roompin-proxy ctl status' for its cause and its cure.
             runbook: docs/alerts.md#roompinfindings
             runbook_url: https://github.com/roompin/roompin/blob/HEAD/docs/alerts.md#roompinfindings
@@ -296,8 +296,8 @@ spec:
           for: 2m
           labels: {severity: critical}
           annotations:
-            summary: People cannot meet on the Jitsi {{ $labels.jitsi }}.
-            description: Run 'kubectl describe jitsi {{ $labels.jitsi }}', and read the conditions that are false.
+            summary: People cannot meet on the Jitsi {{ $labels.namespace }}/{{ $labels.jitsi }}.
+            description: Run 'kubectl -n {{ $labels.namespace }} describe jitsi {{ $labels.jitsi }}', and read the conditions that are false.
             runbook: docs/alerts.md#roompinjitsiunavailable
             runbook_url: https://github.com/roompin/roompin/blob/HEAD/docs/alerts.md#roompinjitsiunavailable
 
@@ -343,7 +343,7 @@ spec:
           for: 15m
           labels: {severity: warning}
           annotations:
-            summary: The shards of {{ $labels.jitsi }} are at {{ $value | humanize }} times their target load.
+            summary: The shards of {{ $labels.namespace }}/{{ $labels.jitsi }} are at {{ $value | humanize }} times their target load.
             description: Autoscaling has reached its maximum or is too slow. Joining a conference may take longer.
             runbook: docs/alerts.md#roompinshardsoverloaded
             runbook_url: https://github.com/roompin/roompin/blob/HEAD/docs/alerts.md#roompinshardsoverloaded
@@ -403,7 +403,7 @@ spec:
           for: 10m
           labels: {severity: warning}
           annotations:
-            summary: The spec of {{ $labels.kind }} {{ $labels.name }} is not in effect ({{ $labels.reason }}).
+            summary: The spec of {{ $labels.kind }} {{ $labels.namespace }}/{{ $labels.name }} is not in effect ({{ $labels.reason }}).
             description: The spec is invalid, or its rollout is stuck. Earlier settings still apply.
             runbook: docs/alerts.md#roompinspecnotineffect
             runbook_url: https://github.com/roompin/roompin/blob/HEAD/docs/alerts.md#roompinspecnotineffect
@@ -419,11 +419,11 @@ spec:
             runbook_url: https://github.com/roompin/roompin/blob/HEAD/docs/alerts.md#roompincontrollerwatchfailing
 
         - alert: RoompinRecordingWaits
-          expr: sum by (job) (roompin_controller_shard_waiting_recordings) > 0
+          expr: sum by (job, namespace) (roompin_controller_shard_waiting_recordings) > 0
           for: 5m
           labels: {severity: warning}
           annotations:
-            summary: A recording managed by {{ $labels.job }} has not been stored.
+            summary: A recording in {{ $labels.namespace }} has not been stored.
             description: It waits in its pod for a bucket, a script, its node or its container. The condition RecordingsAtRisk says which.
             runbook: docs/alerts.md#roompinrecordingwaits
             runbook_url: https://github.com/roompin/roompin/blob/HEAD/docs/alerts.md#roompinrecordingwaits

@@ -263,6 +263,8 @@ fn assert_monitoring(objects: &[Value]) {
     }
     let ports = pods["spec"]["containers"][0]["ports"].as_array().unwrap();
     assert!(ports.iter().any(|port| port["name"] == monitor["podMetricsEndpoints"][0]["port"]));
+    // Otherwise, the controller's namespace would replace that of each Jitsi in the metrics.
+    assert_eq!(monitor["podMetricsEndpoints"][0]["honorLabels"], true);
 }
 
 #[tokio::test]

@@ -261,3 +261,24 @@ tests:
           - {labels: '{alertname="RoompinRecordingFailed"}', value: 1}
           - {labels: '{alertname="RoompinSpecNotInEffect"}', value: 1}
           - {labels: '{alertname="RoompinControllerWatchFailing"}', value: 1}
+
+  - name: alerts tell apart two Jitsis of the same name by their namespaces
+    interval: 30s
+    input_series:
+      - {series: 'roompin_controller_jitsi_critical{job="c", namespace="physics", jitsi="meet", reason="NoMeeting"}', values: 1x20}
+      - {series: 'roompin_controller_shard_waiting_recordings{job="c", namespace="physics", shard="meet-0"}', values: 0x20}
+      - {series: 'roompin_controller_shard_waiting_recordings{job="c", namespace="law", shard="meet-0"}', values: 1x20}
+    alert_rule_test:
+      - eval_time: 3m
+        alertname: RoompinJitsiUnavailable
+        exp_alerts:
+          - exp_labels: {job: c, severity: critical, namespace: physics, jitsi: meet}
+            exp_annotations:
+              summary: People cannot meet on the Jitsi physics/meet.
+              description: Run 'kubectl -n physics describe jitsi meet', and read the conditions that are false.
+              runbook: docs/alerts.md#roompinjitsiunavailable
+              runbook_url: https://github.com/roompin/roompin/blob/HEAD/docs/alerts.md#roompinjitsiunavailable
+    promql_expr_test:
+      - eval_time: 6m
+        expr: count by (namespace) (ALERTS{alertname="RoompinRecordingWaits", alertstate="firing"})
+        exp_samples: [{labels: '{namespace="law"}', value: 1}]

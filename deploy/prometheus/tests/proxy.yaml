@@ -469,3 +469,27 @@ tests:
           - {labels: '{alertname="RoompinFindings", kind="split"}', value: 1}
           - {labels: '{alertname="RoompinFindings", kind="calls"}', value: 1}
       - {eval_time: 8m, expr: count(ALERTS), exp_samples: []}
+
+  - name: a finding names each shard that it concerns, once for all replicas
+    interval: 30s
+    input_series:
+      - {series: 'roompin_findings{job="p", instance="a", severity="warning", kind="joins", shard="s1"}', values: 1x10}
+      - {series: 'roompin_findings{job="p", instance="b", severity="warning", kind="joins", shard="s1"}', values: 1x10}
+      - {series: 'roompin_findings{job="p", instance="a", severity="warning", kind="joins", shard="s2"}', values: 0x10}
+      - {series: 'roompin_findings{job="p", instance="a", severity="warning", kind="configuration"}', values: 1x10}
+    alert_rule_test:
+      - eval_time: 3m
+        alertname: RoompinFindings
+        exp_alerts:
+          - exp_labels: {job: p, severity: warning, kind: joins, shard: s1}
+            exp_annotations:
+              summary: The proxies of p have found a problem of the kind joins on shard s1.
+              description: Run 'roompin-proxy ctl status' for its cause and its cure.
+              runbook: docs/alerts.md#roompinfindings
+              runbook_url: https://github.com/roompin/roompin/blob/HEAD/docs/alerts.md#roompinfindings
+          - exp_labels: {job: p, severity: warning, kind: configuration}
+            exp_annotations:
+              summary: The proxies of p have found a problem of the kind configuration.
+              description: Run 'roompin-proxy ctl status' for its cause and its cure.
+              runbook: docs/alerts.md#roompinfindings
+              runbook_url: https://github.com/roompin/roompin/blob/HEAD/docs/alerts.md#roompinfindings

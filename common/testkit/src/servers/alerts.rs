@@ -51,8 +51,9 @@ pub async fn check(prometheus: &Prometheus, group: &str, absent: &[(&str, &str)]
         assert!(!selectors.is_empty(), "{name}: {expr}");
         for selector in &selectors {
             let may_be_absent = absent.iter().any(|(allowed, _)| selector.starts_with(allowed));
-            let series =
-                if may_be_absent { prometheus.query(selector).await } else { prometheus.series(selector).await };
+            // The other series of the metric show which labels an absent one would have.
+            let metric = selector.split('{').next().unwrap_or_default();
+            let series = if may_be_absent { prometheus.query(metric).await } else { prometheus.series(selector).await };
             let series = series.unwrap_or_else(|error| panic!("{name}: {error}"));
             for one in &series {
                 existing_labels.extend(one["metric"].as_object().into_iter().flatten().map(|(label, _)| label.clone()));

@@ -8,7 +8,7 @@ use super::prometheus::Prometheus;
 use crate::repository::file;
 
 /// Returns each query with the title of its panel, with Grafana's variables substituted.
-fn queries(path: &str) -> Vec<(String, String)> {
+pub fn queries(path: &str) -> Vec<(String, String)> {
     let dashboard: Value = serde_json::from_str(&fs::read_to_string(file(path)).unwrap()).unwrap();
     let names: Vec<_> =
         dashboard["templating"]["list"].as_array().unwrap().iter().map(|one| one["name"].clone()).collect();
@@ -23,7 +23,10 @@ fn queries(path: &str) -> Vec<(String, String)> {
                 target["datasource"]["uid"], "${datasource}",
                 "{title}: the data source must be a variable, because it differs between installations"
             );
-            let mut expr = target["expr"].as_str().unwrap().replace("$__rate_interval", "30s");
+            let mut expr = target["expr"].as_str().unwrap().to_owned();
+            for interval in ["$__rate_interval", "$__interval"] {
+                expr = expr.replace(interval, "30s");
+            }
             for name in &names {
                 expr = expr.replace(&format!("${}", name.as_str().unwrap()), ".*");
             }

@@ -29,8 +29,15 @@ pub struct Prometheus {
 }
 
 impl Prometheus {
-    /// Starts Prometheus with these jobs and their targets. It scrapes them and evaluates all alerts every second.
+    /// Like [`Self::launch`], but waits until every target has been scraped.
     pub async fn start(jobs: &[(&str, &[SocketAddr])]) -> Self {
+        let (this, targets) = (Self::launch(jobs), jobs.iter().map(|(_, targets)| targets.len()).sum::<usize>());
+        this.until("up", &format!("count(up == 1) == {targets}")).await;
+        this
+    }
+
+    /// Starts Prometheus with these jobs and their targets. It scrapes them and evaluates all alerts every second.
+    pub fn launch(jobs: &[(&str, &[SocketAddr])]) -> Self {
         let directory = tempfile::tempdir().unwrap();
         let mut config = format!(
             "global: {{scrape_interval: 1s, scrape_timeout: 1s, evaluation_interval: 1s}}\n\
@@ -52,13 +59,7 @@ impl Prometheus {
         command.arg(format!("--storage.tsdb.path={}", directory.path().join("data").display()));
         let process = Process::start("prometheus", directory, command);
         let http = reqwest::Client::builder().no_proxy().timeout(Duration::from_secs(10)).build().unwrap();
-        let this = Self { _process: process, port, http };
-        this.until(
-            "up",
-            &format!("count(up == 1) == {}", jobs.iter().map(|(_, targets)| targets.len()).sum::<usize>()),
-        )
-        .await;
-        this
+        Self { _process: process, port, http }
     }
 
     async fn get(&self, path: &str, parameters: &[(&str, &str)]) -> Result<Value, String> {

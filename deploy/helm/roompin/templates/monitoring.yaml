@@ -30,7 +30,8 @@ spec:
   selector:
     matchLabels: {{- include "roompin.selector" (dict "root" $ "component" $component) | nindent 6 }}
   podMetricsEndpoints:
-    - {port: http, path: /metrics}
+    {{- /* The controller's label `namespace` is that of a Jitsi, and must not be replaced with the pod's. */}}
+    - {port: http, path: /metrics, honorLabels: {{ eq $component "controller" }}}
 {{- end }}
 {{- end }}
 {{- if .Values.monitoring.dashboards }}

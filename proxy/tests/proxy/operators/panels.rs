@@ -45,15 +45,17 @@ async fn panels_and_alerts_query_existing_series() {
     prometheus.until("a snapshot is reported", "min(roompin_snapshot_last_success_timestamp_seconds) > 0").await;
 
     let tls = ("roompin_tls_certificate_expiry_timestamp_seconds", "no certificate is served here");
-    let lifetime = ("roompin_tls_certificate_lifetime_seconds", tls.1);
-    let faults = ("roompin_findings", "nothing fails here; health::alarms raises these alerts");
-    alerts::check(&prometheus, "roompin-proxy", &[tls, lifetime, faults]).await;
     let empty = [("Certificate expires in", tls.1), ("Shard module connected", "no shard module is configured")];
     dashboards::check(&prometheus, "deploy/grafana/roompin-proxy.json", &empty).await;
 
     // Make one alert actually fire.
     cluster.shards.remove(1).stop().await;
     prometheus.until("the shard is down", r#"ALERTS{alertname="RoompinShardDown", shard="s1"}"#).await;
+    prometheus.until("the finding names the shard", r#"roompin_findings{kind="shard_down", shard="s1"} == 1"#).await;
+
+    let lifetime = ("roompin_tls_certificate_lifetime_seconds", tls.1);
+    let faults = ("roompin_findings", "nothing else fails here; health::alarms raises these alerts");
+    alerts::check(&prometheus, "roompin-proxy", &[tls, lifetime, faults]).await;
 }
 
 #[test]
