@@ -47,12 +47,13 @@ use arc_swap::ArcSwap;
 use parking_lot::{Mutex, MutexGuard};
 
 pub(crate) use self::outcome::Inserted;
-use self::{calls::CallTable, load::ExtraLoads, pages::Pages};
 pub use self::{
+    calls::Attendees,
     carried::Carried,
     media_loss::MediaReports,
     outcome::{Decision, Merged, PinEffect, PinError, PinView, Refusal, Restored, Route},
 };
+use self::{calls::CallTable, load::ExtraLoads, pages::Pages};
 use crate::{
     pin::DeciderId,
     placement::{self, Candidate},

@@ -5,8 +5,7 @@ responses! {
     pub struct Consequences {
         /// Number of affected rooms.
         pub rooms: u32,
-        /// Number of affected participants, measured as open tunnels. An action on a shard counts the tunnels of all
-        /// replicas, and an action on a room counts only those of this replica.
+        /// Number of affected participants on all replicas. It is an estimate while a replica does not report its own.
         pub people: usize,
         /// Whether the rooms that move keep their password, lobby, moderation and roles. Absent if none would move.
         #[serde(skip_serializing_if = "Option::is_none")]

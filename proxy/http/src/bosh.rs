@@ -36,9 +36,23 @@ pub(crate) fn session_hash(request: &[u8]) -> Option<u64> {
     find_session(request).map(|id| BuildHasherDefault::<DefaultHasher>::new().hash_one(id))
 }
 
-fn find_session(body: &[u8]) -> Option<&[u8]> {
+/// Returns whether a response that starts with these bytes terminates its session.
+pub(crate) fn is_termination(response: &[u8]) -> bool {
+    let tag = body_tag(response).unwrap_or_default();
+    memchr::memchr_iter(b'=', tag).any(|at| {
+        let value = &tag[at + 1..];
+        tag[..at].ends_with(b"type") && (value.starts_with(b"'terminate'") || value.starts_with(b"\"terminate\""))
+    })
+}
+
+fn body_tag(body: &[u8]) -> Option<&[u8]> {
     let start = memchr::memchr_iter(b'<', body).find(|&at| body[at..].starts_with(b"<body"))?;
-    let tag = body[start..].split(|&byte| byte == b'>').next()?;
+    let rest = &body[start..];
+    Some(&rest[..memchr::memchr(b'>', rest).unwrap_or(rest.len())])
+}
+
+fn find_session(body: &[u8]) -> Option<&[u8]> {
+    let tag = body_tag(body)?;
     let name = tag.windows(5).position(|part| part[0].is_ascii_whitespace() && &part[1..] == b"sid=")?;
 
     let (&quote, value) = tag[name + 5..].split_first()?;
@@ -66,6 +80,13 @@ mod tests {
             assert_eq!(session(body.as_bytes()).as_deref(), id, "{body}");
         }
         assert_eq!(session(format!("<body sid='{}'/>", "x".repeat(257)).as_bytes()), None);
+    }
+
+    #[test]
+    fn only_the_body_tag_terminates_a_session() {
+        assert!(is_termination(b"<body xmlns='x' type='terminate' condition='item-not-found'/>"));
+        assert!(is_termination(b"<?xml version='1.0'?><body type=\"terminate\">"));
+        assert!(!is_termination(b"<body sid='1'><iq type='terminate'/></body>") && !is_termination(b""));
     }
 
     #[test]

@@ -78,6 +78,8 @@ pub(crate) struct Exchange<'a> {
     generated_id: GeneratedId,
     /// A hash of the BOSH session ID in the request's body.
     bosh_session: Option<u64>,
+    /// Whether the response terminates that session.
+    ends_session: bool,
     /// Number of connection attempts across all shards.
     attempts: u32,
     /// Duration of the last connection attempt; zero for a pooled connection.
@@ -101,6 +103,7 @@ impl<'a> Exchange<'a> {
         Self {
             is_private: admitted.request.authenticates_connection,
             bosh_session: routed.key().and_then(|_| bosh::session_hash(body.buffered())),
+            ends_session: false,
             admitted,
             body,
             routed,

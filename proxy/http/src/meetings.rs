@@ -1,6 +1,11 @@
 //! The calls with which the request path lets another part follow meetings, without knowing XMPP or the shard module.
 
-use std::{io, sync::Arc, task::Context, time::Duration};
+use std::{
+    io,
+    sync::Arc,
+    task::Context,
+    time::{Duration, Instant},
+};
 
 use futures_util::future::BoxFuture;
 use proxy_routing::{
@@ -46,8 +51,14 @@ pub trait MeetingHooks: Send + Sync {
         releases: &'a Releases,
     ) -> BoxFuture<'a, LocalResponse>;
 
-    /// Starts to follow a tunnel that carries XMPP. Returns `None` if the request has no room.
-    fn follow_tunnel(self: Arc<Self>, routed: &Routed, request: &RequestInfo<'_>) -> Option<Box<dyn XmppHooks>>;
+    /// Starts to follow a tunnel that carries XMPP, whose request arrived at `started`. Returns `None` if the request
+    /// has no room.
+    fn follow_tunnel(
+        self: Arc<Self>,
+        routed: &Routed,
+        request: &RequestInfo<'_>,
+        started: Instant,
+    ) -> Option<Box<dyn XmppHooks>>;
 }
 
 /// What a tunnel tells and asks about its XMPP session. `pin` is the tunnel's room and shard.

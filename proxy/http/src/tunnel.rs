@@ -35,7 +35,7 @@ pub(crate) async fn open(
     upgraded: Upgraded,
     request: &RequestInfo<'_>,
 ) {
-    let Upgraded { stream: mut shard, head, frames, is_xmpp, routed, permit, reservation } = upgraded;
+    let Upgraded { stream: mut shard, head, frames, is_xmpp, started, routed, permit, reservation } = upgraded;
     let mut frames = frames.to_vec();
     let is_tls = client.is_tls();
     client.permit.reservation.become_tunnel(reservation, is_tls);
@@ -49,7 +49,7 @@ pub(crate) async fn open(
 
     let peer = client.peer();
     let (mut client, client_bytes, connection_permit) = client.into_parts();
-    let mut xmpp = if is_xmpp { Arc::clone(&shared.meetings).follow_tunnel(&routed, request) } else { None };
+    let mut xmpp = if is_xmpp { Arc::clone(&shared.meetings).follow_tunnel(&routed, request, started) } else { None };
     if let Some(xmpp) = &mut xmpp {
         xmpp.scan_client(&client_bytes);
     }

@@ -1,6 +1,6 @@
 //! The handles through which requests and XMPP sessions reach what is known about meetings.
 
-use std::sync::Arc;
+use std::{sync::Arc, time::Instant};
 
 use futures_util::future::BoxFuture;
 use proxy_http::{
@@ -64,7 +64,12 @@ impl MeetingHooks for Meetings {
         Box::pin(media_loss::respond(self, request, room, releases))
     }
 
-    fn follow_tunnel(self: Arc<Self>, routed: &Routed, request: &RequestInfo<'_>) -> Option<Box<dyn XmppHooks>> {
-        Some(Box::new(XmppSession::new(self, routed, request)?))
+    fn follow_tunnel(
+        self: Arc<Self>,
+        routed: &Routed,
+        request: &RequestInfo<'_>,
+        started: Instant,
+    ) -> Option<Box<dyn XmppHooks>> {
+        Some(Box::new(XmppSession::new(self, routed, request, started)?))
     }
 }

@@ -11,7 +11,12 @@ mod prediction;
 mod rejoin;
 mod resumption;
 
-use std::{io, sync::Arc, task::Context, time::Duration};
+use std::{
+    io,
+    sync::Arc,
+    task::Context,
+    time::{Duration, Instant},
+};
 
 use futures_util::future::BoxFuture;
 use proxy_http::{
@@ -62,7 +67,12 @@ pub(crate) struct XmppSession {
 
 impl XmppSession {
     /// Returns `None` if the request has no room.
-    pub(crate) fn new(meetings: Arc<Meetings>, routed: &Routed, request: &RequestInfo<'_>) -> Option<Self> {
+    pub(crate) fn new(
+        meetings: Arc<Meetings>,
+        routed: &Routed,
+        request: &RequestInfo<'_>,
+        started: Instant,
+    ) -> Option<Self> {
         let participant = Participant::new(&routed.room.as_ref()?.1, request);
         let is_observed = participant.needs_observer(&meetings.check.rejoin());
         let observer = is_observed.then(|| Box::new(resumption::observer(&meetings, request)));
@@ -72,7 +82,7 @@ impl XmppSession {
         Some(Self {
             meetings,
             participant,
-            join: JoinWatch::new(counters, party(routed.key()), token.is_some()),
+            join: JoinWatch::new(counters, party(routed.key()), token.is_some(), started),
             client_frames: FrameScanner::default(),
             observer,
             was_refused: false,

@@ -10,6 +10,7 @@ pub mod fixtures;
 pub mod joining;
 pub mod metrics;
 pub mod moves;
+pub mod participants;
 pub mod prediction;
 pub mod replicas;
 pub mod routing;

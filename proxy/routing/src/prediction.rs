@@ -39,6 +39,9 @@ pub struct Prediction {
     pub rooms_losing_rules: BTreeSet<RoomKey>,
     /// Whether a replica's participants or rooms are missing.
     pub is_incomplete: bool,
+    /// Whether participants may be connected. Only those who have been seen to enter a conference are predicted.
+    #[serde(skip)]
+    pub has_connections: bool,
 }
 
 impl Prediction {

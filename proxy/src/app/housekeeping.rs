@@ -1,10 +1,11 @@
-//! Periodic housekeeping: closes idle tunnels and connections, updates budgets and loads, and expires unused pins.
+//! Periodic housekeeping: closes idle tunnels and connections, updates budgets, loads and the metrics of use, and
+//! expires unused pins.
 
 use std::{sync::Arc, time::Duration};
 
 use proxy_base::log;
 use proxy_http::ProxyState;
-use proxy_routing::replicas::ClusterHandle;
+use proxy_routing::{participants::UsageMeter, replicas::ClusterHandle};
 use router_core::{shard_set::Shard, time::Timestamp};
 use tokio::time::{Instant, Interval, MissedTickBehavior, interval};
 
@@ -26,6 +27,7 @@ pub(super) async fn run(shared: Arc<ProxyState>, started: Instant) {
     let mut measurement = ticks(MEMORY_INTERVAL);
 
     let meter = memory::Meter::new();
+    let mut usage = UsageMeter::new(&shared.routing);
     let mut reported = log::dropped();
     let mut scanned = scan_slot(shared.routing.clock.now());
 
@@ -42,7 +44,9 @@ pub(super) async fn run(shared: Arc<ProxyState>, started: Instant) {
                 let settings = shared.settings.load();
                 shared.tunnels.tick(started.elapsed(), settings.tunnels.idle, settings.relays.idle);
 
-                count_participants(&shared);
+                update_loads(&shared);
+                usage.sample(&shared.routing);
+                shared.routing.moves.expire();
 
                 let shards = shared.routing.router.shards();
                 for pool in &shared.pools {
@@ -65,8 +69,8 @@ pub(super) async fn run(shared: Arc<ProxyState>, started: Instant) {
     }
 }
 
-/// Gives placement the number of participants on each shard, which is the number of its tunnels.
-fn count_participants(shared: &ProxyState) {
+/// Gives placement the number of tunnels to each shard, which all releases in a cluster report.
+fn update_loads(shared: &ProxyState) {
     let routing = &shared.routing;
     let now = routing.clock.now();
 

@@ -15,6 +15,7 @@ mod media;
 mod mesh;
 mod operators;
 mod page;
+mod participants;
 mod prosody;
 mod reference;
 mod released;

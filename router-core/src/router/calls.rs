@@ -38,6 +38,17 @@ const MAX_BOSH_CLIENTS: usize = 30_000;
 /// Number of parts with a lock of their own, so that workers rarely wait for each other.
 const PARTS: usize = 16;
 
+/// Participants of one room on one shard.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Attendees {
+    /// The room.
+    pub room: RoomKey,
+    /// The shard to which they are connected.
+    pub shard: ShardId,
+    /// Their number, which is at least 1.
+    pub count: u32,
+}
+
 /// The calls of all rooms, divided by room key. No other lock may be taken while a part is locked.
 #[derive(Debug)]
 pub(super) struct CallTable([Mutex<Calls>; PARTS]);
@@ -154,6 +165,15 @@ impl Calls {
         }
     }
 
+    fn remove_bosh(&mut self, key: RoomKey, shard: ShardId, session: u64) {
+        let Some(clients) = self.bosh.get_mut(&(key, shard)) else { return };
+        self.bosh_clients.fetch_sub(usize::from(clients.remove(&Some(session)).is_some()), Relaxed);
+
+        if clients.is_empty() {
+            self.bosh.remove(&(key, shard));
+        }
+    }
+
     pub(super) fn add_report(&mut self, key: RoomKey, shard: ShardId, from: ReplicaId, until: Timestamp) {
         self.reports.insert((key, shard, from), until);
     }
@@ -214,6 +234,20 @@ impl Calls {
 
         tunnels.chain(bosh).filter(|(room, count)| *count > 0 && !self.failed.contains_key(room))
     }
+
+    /// Returns the open tunnels of the rooms in a range, and each of their BOSH sessions with the hash of its ID.
+    fn sessions(
+        &self,
+        rooms: impl RangeBounds<(RoomKey, ShardId)> + Clone,
+    ) -> impl Iterator<Item = (Attendees, Option<u64>)> {
+        let tunnels = self.tunnels.range(rooms.clone()).filter(|(_, tunnels)| tunnels.open > 0);
+        let tunnels = tunnels.map(|(&(room, shard), tunnels)| (Attendees { room, shard, count: tunnels.open }, None));
+
+        let bosh = self.bosh.range(rooms).flat_map(|(&(room, shard), clients)| {
+            clients.keys().flatten().map(move |&session| (Attendees { room, shard, count: 1 }, Some(session)))
+        });
+        tunnels.chain(bosh)
+    }
 }
 
 impl Router {
@@ -230,6 +264,50 @@ impl Router {
         }
 
         self.calls.of(key).add_bosh(key, shard, session, now + BOSH_TTL);
+    }
+
+    /// Records that a shard has terminated a BOSH session, whose client is therefore no participant.
+    pub fn bosh_terminated(&self, key: RoomKey, shard: ShardId, session: u64) {
+        self.calls.of(key).remove_bosh(key, shard, session);
+    }
+
+    /// Returns this replica's participants: the tunnels and BOSH sessions that name a room. A room can appear several
+    /// times. `is_counted` selects BOSH sessions by the hash of their ID, because several replicas can serve one.
+    #[must_use]
+    pub fn participants(&self, is_counted: impl Fn(u64) -> bool) -> Vec<Attendees> {
+        let mut sessions = Vec::new();
+        self.calls.parts().for_each(|calls| sessions.extend(calls.sessions(..)));
+        self.select_sessions(sessions, is_counted).collect()
+    }
+
+    /// Returns the number of [`Self::participants`] in one room.
+    #[must_use]
+    pub fn participants_in(&self, key: RoomKey, is_counted: impl Fn(u64) -> bool) -> u32 {
+        let sessions = self.calls.of(key).sessions(all_shards(key)).collect();
+        self.select_sessions(sessions, is_counted).map(|attendees| attendees.count).sum()
+    }
+
+    /// Returns the hashes of the IDs of this replica's BOSH sessions.
+    #[must_use]
+    pub fn bosh_sessions(&self) -> Vec<u64> {
+        let mut sessions = Vec::new();
+        self.calls
+            .parts()
+            .for_each(|calls| sessions.extend(calls.bosh.values().flat_map(BTreeMap::keys).flatten().copied()));
+        sessions
+    }
+
+    /// Leaves out the BOSH sessions that are not counted, and those whose room has moved. Unlike tunnels, they are not
+    /// closed.
+    fn select_sessions(
+        &self,
+        sessions: Vec<(Attendees, Option<u64>)>,
+        is_counted: impl Fn(u64) -> bool,
+    ) -> impl Iterator<Item = Attendees> {
+        sessions.into_iter().filter_map(move |(attendees, session)| {
+            let is_current = || self.table.read(attendees.room, |slot| slot.shard() == attendees.shard) == Some(true);
+            session.is_none_or(|session| is_current() && is_counted(session)).then_some(attendees)
+        })
     }
 
     /// Records a failing shard's report that one of its rooms cannot meet. The room's connections then do not count as a

@@ -43,6 +43,8 @@ pub(crate) struct Upgraded {
     /// The frames that followed the head.
     pub(crate) frames: BytesMut,
     pub(crate) is_xmpp: bool,
+    /// The time at which the client's request arrived.
+    pub(crate) started: Instant,
     pub(crate) routed: Routed,
     pub(crate) permit: Option<ShardPermit>,
     pub(crate) reservation: Reservation,
@@ -86,6 +88,7 @@ impl Exchange<'_> {
             head: bytes,
             frames,
             is_xmpp: head.value("sec-websocket-protocol") == Some(b"xmpp"),
+            started: self.admitted.started,
             routed: self.routed.clone(),
             permit: self.permit.take(),
             reservation: self.reservation.take(),

@@ -3,7 +3,7 @@
 use std::fmt::Display;
 
 use proxy_routing::{
-    metrics::{RequestOutcome, TunnelOutcome},
+    metrics::{Direction, RequestKind, RequestOutcome, TunnelOutcome},
     routing::Routed,
 };
 
@@ -91,10 +91,32 @@ impl Exchange<'_> {
 
     fn count(&self, outcome: RequestOutcome) {
         let Admitted { shared, request, .. } = self.admitted;
-        if request.is_websocket || self.routed.service.is_some() {
+        if self.routed.service.is_some() {
+            return count(shared, request, &self.routed, outcome);
+        }
+
+        let counters = shared.counters(&self.routed);
+        counters.count_body(Direction::ToShard, self.body.length());
+        counters.count_body(Direction::ToClient, self.served.bytes);
+        if let Some(took) = self.response_time {
+            counters.responded_in(self.kind(), took);
+        }
+
+        if request.is_websocket {
             count(shared, request, &self.routed, outcome);
         } else {
-            shared.counters(&self.routed).request_ended(outcome, self.response_time);
+            counters.requests.inc(outcome);
+        }
+    }
+
+    fn kind(&self) -> RequestKind {
+        let request = self.admitted.request;
+        if request.is_websocket {
+            RequestKind::WebSocket
+        } else if request.method == b"POST" && request.url.path.ends_with(b"/http-bind") {
+            RequestKind::Bosh
+        } else {
+            RequestKind::Page
         }
     }
 
@@ -103,12 +125,16 @@ impl Exchange<'_> {
         let Admitted { shared, request, .. } = self.admitted;
         join_steps::record_file(shared, &self.routed, request, self.served.status);
 
-        let is_bosh =
-            self.served.status == 200 && request.method == b"POST" && request.url.path.ends_with(b"/http-bind");
+        let is_bosh = self.served.status == 200 && self.kind() == RequestKind::Bosh;
         if let Some(room) = self.routed.key().filter(|_| is_bosh) {
             let routing = &shared.routing;
             shared.counters(&self.routed).record_prosody_response();
-            routing.router.bosh_responded(room, self.routed.shard, self.bosh_session, routing.clock.now());
+
+            let mut session = self.bosh_session;
+            if let Some(ended) = session.take_if(|_| self.ends_session) {
+                routing.bosh_terminated(room, self.routed.shard, ended);
+            }
+            routing.router.bosh_responded(room, self.routed.shard, session, routing.clock.now());
         }
     }
 

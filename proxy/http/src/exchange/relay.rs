@@ -136,6 +136,9 @@ impl Exchange<'_> {
         is_last: bool,
     ) -> Result<(), ExchangeFailure> {
         let (size, limit) = (part.len() as u64, self.admitted.settings.front.write_timeout);
+        if self.bosh_session.is_some() && self.served.bytes == 0 {
+            self.ends_session = bosh::is_termination(&part);
+        }
 
         if let Some(delimiter) = *delimiter {
             client.send_body(delimiter, part, is_last, limit).await?;

@@ -26,11 +26,6 @@ impl Attendance {
     pub fn sessions(&self) -> impl Iterator<Item = (&str, &str)> {
         self.sessions.split(' ').filter_map(|entry| entry.split_once(':'))
     }
-
-    /// Returns the number of participants, without recorders.
-    pub fn participants(&self) -> u64 {
-        self.sessions().count() as u64
-    }
 }
 
 impl Modules {

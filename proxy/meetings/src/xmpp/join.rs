@@ -59,6 +59,8 @@ pub(super) struct JoinWatch {
     /// The subject of the conference step, which depends on the login.
     conference: Subject,
     scanned: usize,
+    /// The time of the WebSocket's request. It is `None` after a refusal, because the client then waits for a person.
+    started: Option<Instant>,
     /// Whether the conference step has failed. Clients try again, which counts only if it succeeds.
     has_failed: bool,
     /// Whether the client was the first to close.
@@ -66,7 +68,7 @@ pub(super) struct JoinWatch {
 }
 
 impl JoinWatch {
-    pub(super) fn new(counters: Arc<ShardMetrics>, party: u64, has_token: bool) -> Self {
+    pub(super) fn new(counters: Arc<ShardMetrics>, party: u64, has_token: bool, started: Instant) -> Self {
         let subject = if has_token { Subject::TokenLogin } else { Subject::AnonymousLogin };
         Self {
             counters,
@@ -74,6 +76,7 @@ impl JoinWatch {
             phase: Phase::Login(subject),
             conference: Subject::Conference,
             scanned: 0,
+            started: Some(started),
             has_failed: false,
             has_left: false,
         }
@@ -157,11 +160,16 @@ impl JoinWatch {
         let is_from_jicofo = has(bytes, FOCUS) || has(bytes, " from='focus");
 
         if has(bytes, "<presence ") && has_error {
+            self.started = None;
             self.scan_refusal(bytes)
         } else if has(bytes, MUC_USER) {
             self.counters.joining.succeed(self.conference);
+            if let Some(started) = self.started {
+                self.counters.join_seconds.observe(started.elapsed().as_secs_f64());
+            }
             Phase::Finished
         } else if is_from_jicofo && has_error {
+            self.started = None;
             // Other errors are decisions, such as that a guest must wait for a host.
             if has(bytes, "<internal-server-error ") || has(bytes, "<service-unavailable ") {
                 self.fail(JoinFailure::ServerError);
@@ -251,7 +259,7 @@ mod tests {
         let counters = Metrics::default().shard(ShardId(0));
 
         for _ in 0..3 {
-            let mut watch = JoinWatch::new(Arc::clone(&counters), 0, false);
+            let mut watch = JoinWatch::new(Arc::clone(&counters), 0, false, Instant::now());
             watch.scan_shard(b"<success xmlns='sasl'/>");
             watch.scan_client(&text_frame(&format!("<iq><conference xmlns='{FOCUS}'/></iq>")));
             stanzas.iter().for_each(|stanza| watch.scan_shard(stanza.as_bytes()));
@@ -260,7 +268,7 @@ mod tests {
                 *since -= JICOFO_TIMEOUT;
             }
 
-            let mut host = JoinWatch::new(Arc::clone(&counters), 0, true);
+            let mut host = JoinWatch::new(Arc::clone(&counters), 0, true, Instant::now());
             host.scan_shard(b"<success xmlns='sasl'/>");
             host.scan_shard(MUC_USER.as_bytes());
         }
@@ -291,9 +299,26 @@ mod tests {
     }
 
     #[test]
+    fn join_is_timed_unless_it_resumes_or_waits_for_a_person() {
+        let timed = |first: &str| {
+            let counters = Metrics::default().shard(ShardId(0));
+            let mut watch = JoinWatch::new(Arc::clone(&counters), 0, false, Instant::now());
+            for stanza in ["<success xmlns='sasl'/>", first, MUC_USER] {
+                watch.scan_shard(stanza.as_bytes());
+            }
+            counters.join_seconds.get_sample_count()
+        };
+
+        assert_eq!(timed("<iq from='focus.test' type='result'/>"), 1);
+        assert_eq!(timed("<resumed h='1'/>"), 0);
+        assert_eq!(timed("<iq from='focus.test'><error type='auth'><not-authorized /></error></iq>"), 0);
+        assert_eq!(timed("<presence type='error'><error type='auth'><not-authorized /></error></presence>"), 0);
+    }
+
+    #[test]
     fn client_that_still_waits_for_jicofo_counts_as_failed() {
         let counters = Metrics::default().shard(ShardId(0));
-        let mut watch = JoinWatch::new(Arc::clone(&counters), 0, false);
+        let mut watch = JoinWatch::new(Arc::clone(&counters), 0, false, Instant::now());
         watch.phase = Phase::AwaitsJicofo(Instant::now() - JICOFO_TIMEOUT);
 
         watch.scan_shard(b"<iq type='result' id='ping'/>");

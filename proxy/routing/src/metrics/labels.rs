@@ -48,6 +48,18 @@ impl RequestOutcome {
 }
 
 label! {
+    /// The kinds of requests whose response times differ.
+    pub enum RequestKind {
+        /// A page, a file, or any other request that the shard responds to at once.
+        Page = "page",
+        /// A BOSH request, which Prosody holds until it has something to send.
+        Bosh = "bosh",
+        /// A WebSocket's handshake.
+        WebSocket = "websocket",
+    }
+}
+
+label! {
     /// Outcome of an attempt to open a tunnel.
     pub enum TunnelOutcome {
         /// The shard responded with 101.
@@ -98,7 +110,7 @@ label! {
 }
 
 label! {
-    /// Direction of traffic through a tunnel.
+    /// Direction of traffic.
     pub enum Direction {
         /// From the client to the shard.
         ToShard = "to_shard",

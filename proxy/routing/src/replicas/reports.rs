@@ -64,7 +64,7 @@ impl Setup {
 }
 
 /// Takes as many items as fit into a report.
-fn take_fitting<T: Serialize, C: FromIterator<T>>(items: &mut Peekable<impl Iterator<Item = T>>) -> C {
+pub(super) fn take_fitting<T: Serialize, C: FromIterator<T>>(items: &mut Peekable<impl Iterator<Item = T>>) -> C {
     let mut bytes = 0;
     let mut fits = |item: &T| {
         let is_first = bytes == 0;

@@ -33,6 +33,10 @@ impl AdminState {
 
         prediction.merge(of_peers.unwrap_or_default());
         self.modules.complete(scenario, &mut prediction);
+
+        let participants = routing.participants();
+        let connected = scenario.from.as_ref().map_or(participants.total(), |shard| participants.on(shard));
+        prediction.has_connections = connected != Some(0);
         prediction
     }
 

@@ -1,15 +1,22 @@
 //! A call on a working shard outweighs replicas that cannot reach that shard.
 
+use testkit::participant::{Connection, Session, Transport};
+
 use crate::support::{
-    Port,
+    Port, TestProxy,
     cluster::TestCluster,
     relay::{Relay, RelayState},
     shards::named,
     until,
 };
 
-fn poll(session: char) -> String {
-    format!("POST /http-bind?room=polling HTTP/1.1\r\nHost: meet\r\nContent-Length: 15\r\n\r\n<body sid='{session}'/>")
+/// Opens a BOSH session in the room `polling`, and sends this many requests in it.
+async fn poll(proxy: &TestProxy, requests: usize) {
+    let connection = Connection::open(proxy.front()).await.unwrap();
+    let mut session = Session::join(connection, Transport::Bosh, "polling").await.unwrap();
+    for _ in 0..requests {
+        session.confirm().await.unwrap();
+    }
 }
 
 #[tokio::test]
@@ -34,8 +41,8 @@ async fn participant_of_a_cut_off_replica_joins_the_larger_call_unless_an_operat
     let mut latecomer = remote.tunnel("board").await;
     assert_eq!(latecomer.shard_name().await, "s1");
     remote.put("ordered", "s1").await;
-    for (proxy, session) in [(main, 'a'), (main, 'b'), (remote, 'c'), (remote, 'c'), (remote, 'c')] {
-        assert_eq!(proxy.send_raw(&poll(session)).await.status, 200);
+    for (proxy, requests) in [(main, 1), (main, 1), (remote, 3)] {
+        poll(proxy, requests).await;
     }
 
     let _route = Relay::start_at(to_s0.address(), cluster.shards[0].addr).await;
@@ -70,7 +77,7 @@ async fn only_rooms_without_a_call_leave_a_shard_that_the_majority_cannot_reach(
         near.put(room, "s0").await;
     }
     let mut call = near.tunnel("busy").await;
-    assert_eq!(near.send_raw(&poll('a')).await.status, 200);
+    poll(near, 1).await;
 
     drop(route);
     for n in 0..3 {

@@ -57,6 +57,8 @@ async fn websocket_and_bosh_clients_share_a_shard_for_every_encoding() {
     for member in &conference.members {
         assert_eq!(member.state().shard_headers, [shard.as_str()], "X-Jitsi-Shard for {}", member.nick);
     }
+    assert_eq!(proxy.shard(&shard).await["participants"], 9);
+    assert_eq!(proxy.metric("roompin_join_seconds_count").await, 6.0, "joins over WebSockets are timed");
 
     // Test Latin with diacritics, CJK (15 bytes per character when encoded twice), and a decomposed accent that matches
     // the other spellings only after NFKC normalisation.

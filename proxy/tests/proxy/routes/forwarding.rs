@@ -147,7 +147,6 @@ async fn access_log_and_shard_get_the_same_request_id() {
             assert_eq!(logged, ["198.51.100.7", "meet.example", agent, id]);
         }
     }
-    // WebSocket upgrades are not part of the histogram.
-    let count = async || proxy.metric(r#"roompin_response_seconds_count{shard="s1"}"#).await;
-    until("six response times", async || count().await == 6.0).await;
+    let count = async || proxy.metric("roompin_response_seconds_count").await;
+    until("eight response times", async || count().await == 8.0).await;
 }

@@ -43,3 +43,23 @@ fn bosh_clients_count_as_participants() {
     router.count_participants(|shard| if shard.id == busy { 2 } else { 0 }, now);
     assert_eq!(router.load(busy), 42);
 }
+
+#[test]
+fn participants_are_the_tunnels_and_running_bosh_sessions_of_a_room() {
+    let fixture = Fixture::new(&["a", "b"]);
+    let (router, now) = (&fixture.router, fixture.now);
+    let shard = fixture.decide(0).shard;
+    router.tunnel_opened(key(0), shard, now);
+    for session in [None, Some(1), Some(2), Some(2), Some(3)] {
+        router.bosh_responded(key(0), shard, session, now);
+    }
+
+    router.bosh_terminated(key(0), shard, 3);
+    assert_eq!(router.participants_in(key(0), |_| true), 3);
+    assert_eq!(router.participants(|session| session != 1).iter().map(|it| it.count).sum::<u32>(), 2);
+
+    let other = router.shards().iter().find(|other| other.id != shard).unwrap().name.clone();
+    router.pin(key(0), &other, now).unwrap();
+    router.tunnel_closed(key(0), shard, now);
+    assert_eq!(router.participants(|_| true), [], "BOSH sessions end with the move");
+}

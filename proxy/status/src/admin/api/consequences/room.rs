@@ -20,12 +20,12 @@ pub(super) async fn preview_move(
 ) -> Consequences {
     let name = &to.name;
     let mut preview = match view {
-        None => without_move(
-            0,
-            format!("The room {:?} is not in use, so no meeting moves. It is pinned to {name}.", room.text),
-        ),
+        None => {
+            let text = format!("The room {:?} is not in use, so no meeting moves. It is pinned to {name}.", room.text);
+            Consequences { rooms: 1, text, ..Consequences::default() }
+        }
         Some(view) if view.pin.shard == *name => {
-            without_move(view.tunnels, format!("The room is on {name} already; nothing changes."))
+            without_move(state, room, format!("The room is on {name} already; nothing changes.")).await
         }
         Some(view) => {
             with_move(state, room, view, &[to], &format!("The room moves from {} to {name}.", view.pin.shard)).await
@@ -49,27 +49,33 @@ pub(super) async fn preview_unpin(state: &AdminState, set: &ShardSet, room: &Roo
         } else {
             "No other shard accepts new rooms, so its participants reconnect to the same shard."
         };
-        return without_move(view.tunnels, format!("{deletion}. {result}"));
+        return without_move(state, room, format!("{deletion}. {result}")).await;
     }
 
     let place = if own.is_empty() { "on another shard" } else { "again, possibly on the same shard" };
     with_move(state, room, view, &others, &format!("{deletion}, and its next request places it {place}.")).await
 }
 
-fn without_move(tunnels: u32, text: String) -> Consequences {
-    Consequences { rooms: 1, people: tunnels as usize, text, ..Consequences::default() }
+/// Returns the room's participants on all replicas, and whether every replica has responded.
+async fn count_participants(state: &AdminState, room: &Room) -> (usize, bool) {
+    let counts = state.routing.participants_by_replica(room.key).await;
+    (counts.iter().flatten().sum::<u32>() as usize, counts.iter().all(Option::is_some))
+}
+
+async fn without_move(state: &AdminState, room: &Room, text: String) -> Consequences {
+    Consequences { rooms: 1, people: count_participants(state, room).await.0, text, ..Consequences::default() }
 }
 
 async fn with_move(state: &AdminState, room: &Room, view: &PinView, to: &[&Shard], summary: &str) -> Consequences {
-    let effect = describe_move(state, Some(room.key), &view.pin.shard, to).await;
-    let people = view.tunnels as usize;
+    let (effect, (people, is_complete)) =
+        tokio::join!(describe_move(state, Some(room.key), &view.pin.shard, to), count_participants(state, room));
 
-    let text = if state.routing.cluster.is_some() {
-        format!("{summary} Its tunnels are closed on all replicas. {}", effect.text)
+    let text = if !is_complete {
+        format!("{summary} Its participants are disconnected on all replicas. {}", effect.text)
     } else if people == 0 && effect.prediction.as_ref().is_none_or(|it| it.participants == 0) {
-        format!("{summary} It has no open WebSocket now.")
+        format!("{summary} It has no participants now.")
     } else {
-        format!("{summary} {} closed. {}", pluralize(people, "tunnel is", "tunnels are"), effect.text)
+        format!("{summary} {} disconnected. {}", pluralize(people, "participant is", "participants are"), effect.text)
     };
     Consequences { rooms: 1, people, text, ..effect }
 }

@@ -98,31 +98,31 @@ fn describe_drain(shard: &Shard, rooms: usize, people: usize, action: Action) ->
         return format!("{name} gets no new rooms. It is empty now.");
     }
 
-    let tunnels = pluralize(people, "tunnel", "tunnels");
+    let participants = pluralize(people, "participant", "participants");
     if action == Action::Evacuate {
         let rooms_move = pluralize(rooms, "room moves", "rooms move");
         return format!(
-            "{name} gets no new rooms, and {rooms_move} off it gradually, with {tunnels}. A room without a meeting is \
-             only unpinned."
+            "{name} gets no new rooms, and {rooms_move} off it gradually, with {participants}. A room without a \
+             meeting is only unpinned."
         );
     }
 
     let stay = if rooms == 1 { "stays there until it ends" } else { "stay there until they end" };
-    format!("{name} gets no new rooms. {} with {tunnels} {stay}.", pluralize(rooms, "room", "rooms"))
+    format!("{name} gets no new rooms. {} with {participants} {stay}.", pluralize(rooms, "room", "rooms"))
 }
 
 fn describe_down(shard: &Shard, rooms: usize, people: usize, has_successor: bool) -> String {
     let rooms_move = pluralize(rooms, "room moves", "rooms move");
-    let tunnels_are = pluralize(people, "tunnel is", "tunnels are");
+    let people_are = pluralize(people, "participant is", "participants are");
 
     let result = if rooms == 0 && people == 0 {
         "It is empty now.".into()
     } else if !has_successor {
-        format!("{tunnels_are} closed within 3 seconds. Its meetings end, because they have nowhere to move.")
+        format!("{people_are} disconnected within 3 seconds. Its meetings end, because they have nowhere to move.")
     } else if people == 0 {
         format!("{rooms_move} off this shard on the next request.")
     } else {
-        format!("{tunnels_are} closed within 3 seconds; {rooms_move} off this shard.")
+        format!("{people_are} disconnected within 3 seconds; {rooms_move} off this shard.")
     };
     format!("{} serves no more requests. {result}", shard.name)
 }
