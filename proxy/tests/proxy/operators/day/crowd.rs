@@ -20,7 +20,7 @@ const MESSAGE_BYTES: usize = 2_000;
 /// Size of the download with which each join starts.
 const FILE_BYTES: usize = 200_000;
 /// The shortest time that a join takes. It is long, so that the delays of a busy machine hardly change it.
-const JOIN_DELAY: Duration = Duration::from_secs(3);
+const JOIN_DELAY: Duration = Duration::from_secs(5);
 
 /// What the participants have done and seen.
 #[derive(Debug, Default)]
@@ -119,7 +119,7 @@ impl Participant {
         let connection = self.connect().await?;
         let started = Instant::now();
         let mut session = Session::join(connection, Transport::Websocket, &self.seat.0).await?;
-        let (shard, mut since) = (session.shard.clone(), Instant::now());
+        let (shard, mut since) = (session.shard.clone(), started);
 
         if joined.as_ref() != Some(&shard) {
             // A stub shard echoes what Prosody would send after the login, and on entering the conference.
@@ -142,6 +142,7 @@ impl Participant {
             self.add_bytes(&shard, 2 * message.len());
         }
         session.leave().await;
+        self.add_time(&mut since);
         Ok(())
     }
 
