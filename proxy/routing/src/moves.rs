@@ -113,12 +113,23 @@ impl Moves {
     pub(crate) fn merge(&self, moves: impl IntoIterator<Item = Move>) {
         let now = self.wall_time();
 
-        for moved in moves {
+        for moved in moves.into_iter().filter(|moved| !moved.has_expired(now)) {
             let is_new = self.history.lock().insert(moved.clone());
             if is_new && moved.is_within(EVENT_TTL, now) {
                 self.announce(&moved);
             }
         }
+    }
+
+    /// Forgets the moves that are too old.
+    pub fn expire(&self) {
+        let now = self.wall_time();
+        self.history.lock().expire(now);
+    }
+
+    /// Returns a number that rises whenever the history changes.
+    pub(crate) fn version(&self) -> Serial {
+        self.history.lock().last
     }
 
     /// Returns a room's moves, oldest first.

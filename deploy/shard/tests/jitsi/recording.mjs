@@ -1,5 +1,4 @@
-// Records a guest's page while the meeting's shard is killed, for the README. It also takes the manual's picture of the
-// status page. Both files are written to target/jitsi.
+// Records a guest's page while the meeting's shard is killed, for the README. The file is written to target/jitsi.
 import assert from "node:assert/strict";
 import { statSync, writeFileSync } from "node:fs";
 import { setTimeout as sleep } from "node:timers/promises";
@@ -75,12 +74,8 @@ await untilBothHear();
 await host.do("conference.lock('secret')");
 await untilVideoPlays(guest.page);
 
-const statusPage = await browser.newPage({ viewport: { width: 1200, height: 700 } });
-await statusPage.goto("http://127.0.0.1:9090/");
 await sleep(10_000);
 assert.match(site.status(), /2 of 2 participants would continue.*\nHealthy/);
-await statusPage.screenshot({ path: "target/jitsi/status-page.png" });
-await statusPage.close();
 
 const caption = await addCaption(guest.page);
 await caption(`A meeting with a password runs on ${first.name}`, "#1d4ed8");

@@ -36,8 +36,8 @@ impl Cause {
             // DNS also stops listing a container that has crashed.
             ShardState::Down if !shard.present && shard.health != ShardState::Down => Self::ShardRemoved,
             ShardState::Down => Self::ShardDown,
-            _ if !is_in_service(shard) => Self::Evacuated,
             _ if fails_check => Self::ShardFailing,
+            _ if !is_in_service(shard) => Self::Evacuated,
             _ => Self::Unpinned,
         }
     }

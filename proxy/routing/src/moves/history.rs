@@ -16,6 +16,8 @@ use super::Cause;
 
 /// Number of moves that are kept. They take about 3 MiB.
 const MAX_MOVES: usize = 10_000;
+/// Time for which a move is kept. It shows that a room was in use, so a quiet site must not keep it for years.
+const MOVE_TTL: Duration = Duration::from_hours(30 * 24);
 /// Maximum time between two replicas' records of one move, as when both resolve a conflict. The epoch alone does not
 /// identify a move, because it starts again after a pin has expired.
 const MAX_DUPLICATE_DELAY: Duration = Duration::from_secs(5);
@@ -39,6 +41,10 @@ impl Move {
         list.into_iter().filter_map(|item| serde_json::from_value(item).ok())
     }
 
+    pub(super) fn has_expired(&self, now: Timestamp) -> bool {
+        now.since(self.at) > MOVE_TTL
+    }
+
     pub(super) fn is_within(&self, limit: Duration, of: Timestamp) -> bool {
         Duration::from_millis(self.at.0.abs_diff(of.0)) <= limit
     }
@@ -49,7 +55,8 @@ pub(crate) type Serial = u64;
 
 #[derive(Debug, Default)]
 pub(super) struct History {
-    last: Serial,
+    /// Rises with every change.
+    pub(super) last: Serial,
     moves: BTreeMap<Serial, Move>,
     by_room: BTreeSet<(RoomKey, Serial)>,
     by_age: BTreeSet<(Timestamp, RoomKey, Serial)>,
@@ -71,15 +78,13 @@ impl History {
         }
 
         if self.moves.len() >= MAX_MOVES
-            && let Some(&(at, room, serial)) = self.by_age.first()
+            && let Some(&(at, room, _)) = self.by_age.first()
         {
             // Otherwise, replicas would send each other the moves that they have forgotten, without end.
             if (new.at, new.room) <= (at, room) {
                 return false;
             }
-            self.by_age.pop_first();
-            self.by_room.remove(&(room, serial));
-            self.moves.remove(&serial);
+            self.forget_oldest();
         }
 
         self.last += 1;
@@ -87,6 +92,20 @@ impl History {
         self.by_room.insert((new.room, self.last));
         self.moves.insert(self.last, new);
         true
+    }
+
+    pub(super) fn expire(&mut self, now: Timestamp) {
+        while self.by_age.first().is_some_and(|(at, ..)| now.since(*at) > MOVE_TTL) {
+            self.forget_oldest();
+            self.last += 1;
+        }
+    }
+
+    fn forget_oldest(&mut self) {
+        if let Some((_, room, serial)) = self.by_age.pop_first() {
+            self.by_room.remove(&(room, serial));
+            self.moves.remove(&serial);
+        }
     }
 
     /// Returns the moves of the rooms from `first` to `last`.
@@ -125,6 +144,17 @@ mod tests {
         assert!(history.insert(moved(1, 86_400_000)));
         assert!(history.insert(moved(2, 0)));
         assert_eq!(history.of(RoomKey(1), RoomKey(1)).count(), 3);
+    }
+
+    #[test]
+    fn old_moves_are_forgotten_and_that_counts_as_a_change() {
+        let mut history = History::default();
+        history.insert(moved(1, 0));
+        history.insert(moved(2, 1_000));
+
+        history.expire(NOW + MOVE_TTL + Duration::from_millis(1));
+        assert_eq!(history.after(0, 10), Some((2, vec![moved(2, 1_000)])));
+        assert_eq!(history.last, 3);
     }
 
     #[test]

@@ -7,15 +7,16 @@ use crate::moves::{Move, Moves, Serial};
 
 const SUFFIX: &str = "moves";
 
-/// Writes the file if moves were added after `saved`, and updates `saved`. This function blocks.
+/// Writes the file if the history has changed since the version `saved`, and updates `saved`. This function blocks.
 pub(super) fn save(snapshot: &Path, moves: &Moves, saved: &mut Serial) -> io::Result<()> {
-    if moves.after(*saved, 1).is_none() {
+    let version = moves.version();
+    if version == *saved {
         return Ok(());
     }
 
-    let (last, all) = moves.after(0, usize::MAX).unwrap_or_default();
+    let (_, all) = moves.after(0, usize::MAX).unwrap_or_default();
     file::replace(&file::with_suffix(snapshot, SUFFIX), &serde_json::to_vec(&all)?)?;
-    *saved = last;
+    *saved = version;
     Ok(())
 }
 

@@ -222,11 +222,14 @@ impl ShardFacts<'_> {
         self.assessment.as_ref().is_some_and(|it| it.seen.pairing.is_some())
     }
 
+    /// Returns whether `roompin-shard` has set up the shard.
+    pub(super) fn has_package(&self) -> bool {
+        self.is_paired() || self.assessment.as_ref().is_some_and(|it| it.seen.bridge_id.is_some())
+    }
+
     /// Returns the text for the shard's installation. Without evidence, that is taken to be the proxy's.
     pub(super) fn advise(&self, advice: Advice) -> &'static str {
-        let has_package = self.is_paired() || self.assessment.as_ref().is_some_and(|it| it.seen.bridge_id.is_some());
-
-        advice.text(if has_package {
+        advice.text(if self.has_package() {
             Installation::Systemd
         } else if SourceKind::of(&self.shard.source) == Some(SourceKind::Kubernetes) {
             Installation::Pod

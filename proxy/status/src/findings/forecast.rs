@@ -32,7 +32,7 @@ pub(crate) fn forecast(prediction: &Prediction, event: &str) -> Forecast {
 fn summary(prediction: &Prediction, event: &str) -> String {
     let participants = prediction.participants();
     if participants == 0 && prediction.has_connections {
-        return "The proxies have seen nobody enter a conference, so it is not known who would continue.".into();
+        return "The proxies follow no participant's session, so it is not known who would continue.".into();
     }
     if participants == 0 {
         return "No participant is connected through a proxy, so only the setup was checked.".into();

@@ -120,7 +120,9 @@ fn compare(ours: &Setup, theirs: &Setup) -> Vec<Finding> {
 
         let severity = if ROOM_SETTINGS.contains(&name.as_str()) { Critical } else { Warning };
         let cause = format!("{name} is {other} on that replica, but {value} on this one");
-        found.push(severity.finding("replicas_differ", cause, "Use the same value on all replicas, and reload them."));
+        let cure = "Use the same value on all replicas, and reload them. During an upgrade, finish that first, because \
+                    a default can differ between releases.";
+        found.push(severity.finding("replicas_differ", cause, cure));
     }
     found
 }

@@ -62,7 +62,9 @@ fn check_one(site: &Facts<'_>, facts: &ShardFacts<'_>) -> impl Iterator<Item = F
         found.extend(gaps::check_internals(facts));
         audit::check(&facts.audit, now_ms, &mut found);
 
-        let is_front = settings.has_local_front && shard.addresses.iter().any(|address| address.ip().is_loopback());
+        // In other layouts than that of the package, another web server with its own certificate may be in front.
+        let is_local = shard.addresses.iter().any(|address| address.ip().is_loopback());
+        let is_front = settings.has_local_front && is_local && facts.has_package();
         let list = if is_front { &mut of_site } else { &mut found };
         list.extend(audit::check_certificate(&facts.audit, is_front, now_ms));
 

@@ -114,14 +114,22 @@ async fn expiry_of_a_shards_certificate_is_announced_only_if_it_would_matter() {
 #[tokio::test]
 #[ignore = "needs Prosody and nginx: make test-all"]
 async fn expired_certificate_is_critical_if_browsers_get_it() {
-    let Shards(a, b) = Shards::start(OPEN, OPEN).await;
+    let packaged = format!("{SITE}\nlocation = /colibri-ws/server-id {{ return 200 server-id=a; }}");
+    let (a, b) = tokio::join!(Shard::with_site("a", OPEN, &packaged), Shard::with_site("b", OPEN, SITE));
     let (expired, valid) =
         tokio::join!(tls_server("meet.example", -1, a.address()), tls_server("meet.example", 2000, b.address()));
 
     let list =
         format!("[{{name: a, address: '{}'}}, {{name: b, address: '{}'}}]", expired.0.address(), valid.0.address());
     let site = "jitsi: {domain: meet.example}\nfront: {trusted_proxies: [127.0.0.1]}";
-    let proxy = TestProxy::start(&format!("shards: {{static: {list}, tls: {{verify: false}}}}\n{site}\n")).await;
+    let configuration = format!("shards: {{static: {list}, tls: {{verify: false}}}}\n{site}\n");
+
+    // Without the shard module, nothing shows that this nginx is the one in front.
+    let plain = TestProxy::start(&configuration).await;
+    until_status(&plain, 1, "a: its certificate has expired").await;
+
+    let module = format!("shard_module: {{key_file: {}}}\n", a.prosody.key_file().display());
+    let proxy = TestProxy::start(&(configuration + &module)).await;
 
     // The nginx of a drained shard still receives the site's visitors.
     for command in ["ctl ready a", "ctl drain a"] {
