@@ -243,7 +243,10 @@ fn read_referenced(path: &Path) -> Result<String, FileError> {
     if !path.is_file() {
         return Err(FileError::Unreadable);
     }
-    read(path, MAX_MAP_BYTES).map_err(|error| error.downcast().unwrap_or(FileError::Unreadable))
+    let text = read(path, MAX_MAP_BYTES).map_err(|error| error.downcast().unwrap_or(FileError::Unreadable))?;
+
+    // The entries behind it were meant to apply, but never did, so only the operator can decide.
+    if text.lines().any(|line| line.trim_end().contains('\r')) { Err(FileError::CarriageReturn) } else { Ok(text) }
 }
 
 /// Reads at most `limit` bytes of text.

@@ -96,6 +96,8 @@ pub(crate) enum FileError {
     TooLarge { size: u64, limit: u64 },
     #[error("cannot be read: {0}")]
     InvalidText(InvalidText),
+    #[error("has a carriage return without a line feed, after which HAProxy ignores the rest of the line")]
+    CarriageReturn,
 }
 
 /// Refuses a draft with more shards or name servers than a configuration can hold.

@@ -124,10 +124,11 @@ fn rules_are_converted_up_to_the_limit_of_routes() {
 }
 
 #[test]
-fn map_is_read_whole_with_all_line_ends() {
-    for end in ["\n", "\r\n", "\r"] {
+fn map_is_read_whole_or_its_line_ends_are_reported() {
+    let whole = "not translated: a/b new";
+    for (end, expected) in [("\n", whole), ("\r\n", whole), ("\r", "test.map has a carriage return")] {
         let (_, report) = run(&by_map("req.hdr(host)"), &["a.example new", "a/b new", ""].join(end));
-        assert!(report.contains("not translated: a/b new"), "{end:?}: {report}");
+        assert!(report.contains(expected), "{end:?}: {report}");
     }
 }
 

@@ -122,7 +122,7 @@ impl<'a> Certificates<'a> {
             result => result,
         };
         let text = match text {
-            Ok(text) => common::text::plain_lines(&text),
+            Ok(text) => text,
             Err(error) => return Source { problems: vec![format!("{file} {error}")], ..source },
         };
 

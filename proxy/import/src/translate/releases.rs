@@ -90,7 +90,7 @@ impl Releases {
                     let remedy = match error {
                         FileError::Unreadable => "provide",
                         FileError::TooLarge { .. } => "shorten",
-                        FileError::InvalidText(_) => "convert",
+                        FileError::InvalidText(_) | FileError::CarriageReturn => "convert",
                     };
                     not_carried(format!(
                         "backend selection by map (tenants or releases): {file} {error}, so new rooms go to shards of \
@@ -251,7 +251,7 @@ impl Map {
             let key = words.next().filter(|key| !key.starts_with('#'))?;
             Some((key.to_owned(), words.next()?.to_owned()))
         };
-        let entries: Vec<_> = common::text::plain_lines(text).lines().filter_map(entry).collect();
+        let entries: Vec<_> = text.lines().filter_map(entry).collect();
 
         // Iterate in reverse, so that the first entry for a key overwrites the later ones.
         let first = entries.iter().enumerate().rev().map(|(index, (key, _))| (key.clone(), index)).collect();
