@@ -97,7 +97,7 @@ async fn rooms_survive_dns_gaps_and_address_changes_but_leave_a_removed_shard() 
     let metrics = proxy.metrics().await;
     assert_eq!(metrics.get(r#"roompin_pins_moved_total{cause="shard_removed",to="a"}"#), Some(on_b as f64));
     assert_eq!(metrics.sum("roompin_pins_moved_total", ""), on_b as f64, "only the rooms of b moved");
-    assert!(!metrics.0.contains(r#"shard="b""#), "{}", metrics.0);
+    until("no series names b", async || !proxy.metrics().await.0.contains(r#"shard="b""#)).await;
     assert!(tunnel.is_open().await, "the tunnel of a room that did not move is left alone");
     proxy.until_logged(&["room moved", "from=\"b\" to=\"a\""]).await;
 }
