@@ -65,7 +65,9 @@ async fn metrics_page_is_current() {
     // The log is written asynchronously, and the media router registers its metrics last.
     proxy.until_logged(&["routing media"]).await;
     until("the bridge has series", async || proxy.metrics().await.0.contains("roompin_media_bytes_total{")).await;
-    let scrape = proxy.until_metrics("the shard is checked", |all| all.0.contains("_check_status{")).await.0;
+    // Two of HAProxy's families exist only after the first health check.
+    let scrape =
+        proxy.until_metrics("the shard is checked", |all| all.0.contains("haproxy_server_check_status{")).await.0;
     let enumerated = ["direction", "outcome", "probe", "reason", "result"];
     metrics::check("roompin-proxy", &proxy.process.log(), &scrape, METRIC_GROUPS, &enumerated);
 }
