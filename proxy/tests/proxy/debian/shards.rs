@@ -162,8 +162,8 @@ async fn shards_that_reject_only_the_health_check_stay_up() {
         ("forwarded_proto", "", None),
         ("canonical_host", "", None),
         ("default_redirects", "", Some("if it redirects only the host s1, set probes.http.host")),
-        ("default_closes", "", Some("probes.http.host")),
-        ("tls_default_closes", "tls: {verify: false}", Some("probes.http.host")),
+        ("default_closes", "", Some("closes the connection for the host s1")),
+        ("tls_default_closes", "tls: {verify: false}", Some("closes the connection for the host s1")),
     ];
     join_all(cases.map(async |(port, fields, advice)| {
         let proxy = TestProxy::start(&shard.configuration(port, fields, "")).await;

@@ -35,6 +35,8 @@ pub(super) enum Symptom {
     NoBosh,
     /// The shard accepts the connection, but closes it, responds with 400, or does not speak the expected protocol.
     Rejected,
+    /// The shard's web server closes the connection for the guessed host.
+    UnknownHost,
     /// The shard's certificate is not trusted.
     Certificate,
     /// The handshake or the response timed out.
@@ -51,6 +53,7 @@ impl Symptom {
             Err(ProbeError::Status(400) | ProbeError::Closed | ProbeError::Io(_) | ProbeError::NotHttp(_)) => {
                 Some(Self::Rejected)
             }
+            Err(ProbeError::UnknownHost) => Some(Self::UnknownHost),
             Err(ProbeError::Connect(error)) => match error.get_ref().and_then(|cause| cause.downcast_ref()) {
                 Some(rustls::Error::InvalidCertificate(_)) => Some(Self::Certificate),
                 _ => is_handshake_failure(error).then_some(Self::Rejected),

@@ -25,6 +25,9 @@ pub enum ProbeError {
     /// The peer closed the connection before the response was complete.
     #[error("connection closed before the response was complete")]
     Closed,
+    /// A web server closed the connection instead of responding to a guessed host, as with nginx's `return 444`.
+    #[error("the web server closes the connection for this host")]
+    UnknownHost,
     /// The response exceeds the size limit.
     #[error("the response exceeds {0} bytes")]
     TooLong(usize),
@@ -59,7 +62,7 @@ impl ProbeError {
         match self {
             Self::Timeout(_) | Self::Status(429 | 504) => Sign::Slow,
             Self::Unreachable(_) => Sign::Silent,
-            Self::Status(400..=499) => Sign::NoPage,
+            Self::Status(400..=499) | Self::UnknownHost => Sign::NoPage,
             _ => Sign::Down,
         }
     }

@@ -197,7 +197,7 @@ impl<'a> Runner<'a> {
                         && matches!(result, Err(ProbeError::Closed | ProbeError::Io(_)))
                         && self.is_web_server(connector, address).await
                     {
-                        return Err(ProbeError::Status(400));
+                        return Err(ProbeError::UnknownHost);
                     }
                     result.map(Success::Status)
                 }

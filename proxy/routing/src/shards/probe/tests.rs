@@ -134,6 +134,7 @@ async fn default_check_distinguishes_a_rejected_host_from_a_dead_target() {
         let check = Check::Http(Arc::new(HttpProbe { may_lack: true, host: host.map(Into::into), ..http() }));
         let error = Runner::new(&shard, &check).run(&Connector::default(), &[address], None).await.err().unwrap();
         assert_eq!(check.tolerates(&error), passes, "{host:?}: {error}");
+        assert_eq!(error.kind() == "unknown_host", passes, "{host:?}: {error}");
     }
 }
 
@@ -345,6 +346,7 @@ impl ProbeError {
             Self::Connect(_) => "connect",
             Self::Io(_) => "io",
             Self::Closed => "closed",
+            Self::UnknownHost => "unknown_host",
             Self::TooLong(_) => "too_long",
             Self::NotHttp(_) => "not_http",
             Self::Status(_) => "status",

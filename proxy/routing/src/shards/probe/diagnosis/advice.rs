@@ -79,6 +79,14 @@ pub(super) fn no_alternative(current: &Transport, host: &str) -> String {
     format!("the port serves no HTTP for the host {host}: check the address and probes.http.host, and {shared_port}")
 }
 
+/// Explains that a web server closes the connection for the guessed `host`.
+pub(super) fn unknown_host(host: &str) -> String {
+    format!(
+        "the web server closes the connection for the host {host}, so only its port is checked: set probes.http.host \
+         to Jitsi's domain"
+    )
+}
+
 /// Explains a redirect of `/http-bind` to its own https URL.
 pub(super) fn redirect_loop(current: &Transport, host: &str) -> String {
     let change = match current.tls {

@@ -51,13 +51,17 @@ impl<'a> Trial<'a> {
                 self.loops(address).await.then(|| warning(advice::redirect_loop(transport, self.host)))
             }
             Symptom::NoBosh => Some(warning(advice::no_bosh(transport, self.host, self.is_default_check))),
-            Symptom::Rejected | Symptom::Certificate | Symptom::Timeout => {
+            Symptom::Rejected | Symptom::UnknownHost | Symptom::Certificate | Symptom::Timeout => {
                 if self.speaks_http(address, transport).await {
                     return (symptom == Symptom::Certificate).then(|| warning(advice::CERTIFICATE.into()));
                 }
 
                 let Some(working) = self.working_alternative(address).await else {
-                    return (!has_passed).then(|| warning(advice::no_alternative(transport, self.host)));
+                    let advice = match symptom {
+                        Symptom::UnknownHost => advice::unknown_host(self.host),
+                        _ => advice::no_alternative(transport, self.host),
+                    };
+                    return (!has_passed).then(|| warning(advice));
                 };
                 // The shard may have recovered during the search.
                 if self.speaks_http(address, transport).await {
