@@ -264,7 +264,7 @@ fn people(participants: u64, silent_replicas: usize) -> String {
     let participants = count(participants, "participant");
     match silent_replicas {
         0 => participants,
-        silent => format!("at least {participants}; {} did not respond", count(silent as u64, "replica")),
+        silent => format!("at least {participants}; no count from {}", count(silent as u64, "replica")),
     }
 }
 

@@ -196,7 +196,7 @@ async fn participants_are_summed_over_the_replicas_and_a_reunion_is_a_move() {
     }
     people(json!([1, 1])).await;
     let text = ctl_text(cluster.proxy(0).admin(), &["explain", "retro"]);
-    assert!(text.contains("at least 1 participant; 1 replica did not respond\n"), "{text}");
+    assert!(text.contains("at least 1 participant; no count from 1 replica\n"), "{text}");
 
     for (n, other) in [(0, "s1"), (1, "s0")] {
         cluster.proxy(n).admin_request("POST", &format!("/v1/shards/{other}/drain")).await;
