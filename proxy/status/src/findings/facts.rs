@@ -82,7 +82,6 @@ impl Settings {
         let rooms = &config.rooms;
         let jitsi = config.jitsi.as_ref();
         let rejoin = RejoinPolicy::new(config);
-        let muc_domains = if rejoin.is_automatic { "auto".into() } else { format!("{:?}", rejoin.muc_domains) };
         let has_local_shard =
             config.shards.fixed.iter().flat_map(|it| it.addresses.iter()).any(|it| it.ip().is_loopback());
 
@@ -92,13 +91,19 @@ impl Settings {
             (other_parameters, Some(format!("{:?}", rooms.other_parameters))),
             ("rooms.ttl", Some(format!("{}s", rooms.ttl.as_secs()))),
             ("rooms.max_pins", Some(rooms.max_pins.to_string())),
-            ("tunnels.rejoin.muc_domains", Some(muc_domains)),
+            ("tunnels.rejoin", Some(if rejoin.is_automatic { "automatic" } else { "not automatic" }.into())),
             ("jitsi.domain", jitsi.map(|jitsi| jitsi.domain.clone())),
             ("jitsi.login", jitsi.and_then(|jitsi| jitsi.login).map(|login| login.as_str().into())),
             ("jitsi.guests", jitsi.and_then(|jitsi| jitsi.guests).map(|guests| guests.to_string())),
             ("shard_module", config.shard_module.as_ref().map(|_| "set".into())),
         ];
         let describe = |value: Option<String>| format!("{:.1000}", value.as_deref().unwrap_or("not set"));
+        let mut shared = BTreeMap::from(shared.map(|(name, value)| (name.into(), describe(value))));
+
+        // Replicas compare only the settings that both report. By default, 0.4.0 reports an empty list, not `auto`.
+        if !rejoin.is_automatic {
+            shared.insert("tunnels.rejoin.muc_domains".into(), describe(Some(format!("{:?}", rejoin.muc_domains))));
+        }
 
         Self {
             installation,
@@ -109,7 +114,7 @@ impl Settings {
             may_serve_turn: config.tls.as_ref().is_some_and(|tls| tls.relays.turn.is_some() || has_local_shard)
                 || has_local_shard && config.has_local_front(),
             reads_room_parameter: rooms.other_parameters.iter().chain([&rooms.parameter]).any(|name| name == "room"),
-            shared: shared.map(|(name, value)| (name.into(), describe(value))).into(),
+            shared,
             rejoin,
             closing_route: closing_route(&config.routes),
             has_module: config.shard_module.is_some(),
@@ -332,4 +337,26 @@ pub(crate) struct ReplicaFacts {
     pub(crate) was_linked: bool,
     /// Whether a member has lately gone without announcing it.
     pub(crate) has_lost_member: bool,
+}
+
+#[cfg(test)]
+mod tests {
+    use std::path::Path;
+
+    use super::*;
+
+    fn shared(more: &str) -> BTreeMap<String, String> {
+        let source =
+            format!("shards: {{static: [{{name: a, address: '192.0.2.1:80'}}]}}\njitsi: {{domain: a.test}}\n{more}");
+        Settings::new(&Config::parse(&source, Path::new("")).unwrap().config, Installation::default()).shared
+    }
+
+    #[test]
+    fn automatic_rejoin_reports_no_domains_but_differs_from_a_disabled_one() {
+        let [automatic, off] = ["", "tunnels: {rejoin: off}"].map(shared);
+
+        assert_eq!(automatic.get("tunnels.rejoin.muc_domains"), None);
+        assert_eq!(off["tunnels.rejoin.muc_domains"], "{}");
+        assert_ne!(automatic["tunnels.rejoin"], off["tunnels.rejoin"]);
+    }
 }
