@@ -113,7 +113,7 @@ impl Moves {
     pub(crate) fn merge(&self, moves: impl IntoIterator<Item = Move>) {
         let now = self.wall_time();
 
-        for moved in moves.into_iter().filter(|moved| !moved.has_expired(now)) {
+        for moved in moves.into_iter().filter(|moved| !history::has_expired(moved.at, now)) {
             let is_new = self.history.lock().insert(moved.clone());
             if is_new && moved.is_within(EVENT_TTL, now) {
                 self.announce(&moved);

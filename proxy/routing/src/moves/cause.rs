@@ -58,3 +58,23 @@ impl Cause {
         }
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::fixtures::{NOW, router, settings};
+
+    #[test]
+    fn failing_check_takes_precedence_over_a_drain_but_not_over_an_outage() {
+        let shards = router(settings(), &["a"], NOW).shards();
+        let mut shard = shards.by_name("a").unwrap().clone();
+        let causes = |shard: &Shard| [false, true].map(|fails_check| Cause::of_leaving(Some(shard), fails_check));
+        assert_eq!(causes(&shard), [Cause::Unpinned, Cause::ShardFailing]);
+
+        (shard.state, shard.operator) = (ShardState::Draining, Some(ShardState::Draining));
+        assert_eq!(causes(&shard), [Cause::Evacuated, Cause::ShardFailing]);
+
+        (shard.state, shard.health) = (ShardState::Down, ShardState::Down);
+        assert_eq!(causes(&shard), [Cause::ShardDown; 2]);
+    }
+}

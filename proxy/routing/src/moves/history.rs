@@ -41,13 +41,14 @@ impl Move {
         list.into_iter().filter_map(|item| serde_json::from_value(item).ok())
     }
 
-    pub(super) fn has_expired(&self, now: Timestamp) -> bool {
-        now.since(self.at) > MOVE_TTL
-    }
-
     pub(super) fn is_within(&self, limit: Duration, of: Timestamp) -> bool {
         Duration::from_millis(self.at.0.abs_diff(of.0)) <= limit
     }
+}
+
+/// Returns whether a move from the time `at` is too old to keep.
+pub(super) fn has_expired(at: Timestamp, now: Timestamp) -> bool {
+    now.since(at) > MOVE_TTL
 }
 
 /// The position of a move in the order in which this process has learned of them, starting at 1.
@@ -95,7 +96,7 @@ impl History {
     }
 
     pub(super) fn expire(&mut self, now: Timestamp) {
-        while self.by_age.first().is_some_and(|(at, ..)| now.since(*at) > MOVE_TTL) {
+        while self.by_age.first().is_some_and(|(at, ..)| has_expired(*at, now)) {
             self.forget_oldest();
             self.last += 1;
         }
