@@ -14,7 +14,7 @@ use tokio::time::{Instant, sleep};
 use crate::support::{
     Port, Process, http_status,
     proxy::{TEST_TIMEOUT, client},
-    require,
+    require, until,
 };
 
 /// Selects a control that is disabled.
@@ -54,6 +54,8 @@ impl Browser {
             "--no-first-run",
             "--no-proxy-server",
             "--hide-scrollbars",
+            // Chromium exits when this pipe closes, so it cannot outlive the driver, which is killed on drop.
+            "--remote-debugging-pipe",
             &format!("--user-data-dir={}", profile.display()),
         ];
         let wanted = json!({
@@ -73,7 +75,7 @@ impl Browser {
         browser
     }
 
-    /// Closes the browser, which would otherwise outlive its driver.
+    /// Closes the browser and waits for it, so that its profile can be deleted.
     pub(crate) async fn close(self) {
         self.client.close().await.unwrap();
         drop((self.driver, self.port));
@@ -223,4 +225,20 @@ impl Browser {
         let violations = found["violations"].as_array().unwrap().iter();
         violations.map(|one| format!("{}: {} {}", one["id"], one["help"], one["nodes"][0]["html"])).collect()
     }
+}
+
+#[tokio::test]
+#[ignore = "needs Chromium: make test-all"]
+async fn dropped_browser_leaves_no_process() {
+    let browser = Browser::open("about:blank").await;
+    let directory = browser.driver.directory().display().to_string();
+    let is_running = || {
+        let processes = std::fs::read_dir("/proc").unwrap().flatten();
+        let mut commands = processes.filter_map(|process| std::fs::read_to_string(process.path().join("cmdline")).ok());
+        commands.any(|command| command.contains(&directory))
+    };
+    assert!(is_running());
+
+    drop(browser);
+    until("Chromium has exited", async || !is_running()).await;
 }
