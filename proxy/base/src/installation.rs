@@ -1,4 +1,4 @@
-//! How this process is run, which determines the commands that its operator can use.
+//! The kind of installation (systemd, container or pod). It determines which commands the advice for operators names.
 
 use std::{env, path::Path};
 

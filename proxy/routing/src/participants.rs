@@ -45,7 +45,7 @@ impl Routing {
         })
     }
 
-    /// Asks each replica for a room's participants. The number of a replica that does not respond is `None`.
+    /// Returns each replica's count of a room's participants, or `None` for a replica that sends no count.
     pub async fn participants_by_replica(&self, room: RoomKey) -> Vec<Option<u32>> {
         let mut counts = match &self.cluster {
             Some(cluster) => cluster.count_participants(room).await,

@@ -43,7 +43,7 @@ impl Outages {
     }
 }
 
-/// How far a health check got.
+/// The result of a health check, by the stage at which it passed or failed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum CheckStatus {
     /// A TCP check has passed.

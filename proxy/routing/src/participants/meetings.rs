@@ -54,9 +54,9 @@ struct Visit {
 /// The running meetings of all replicas.
 #[derive(Debug)]
 pub(super) struct Meetings {
-    /// A random number that tells this process's IDs from those of others.
+    /// A random number that distinguishes this process's meeting IDs from those of other processes.
     tag: u32,
-    /// The time since which this replica, or those that it has learned from, have seen all meetings.
+    /// Start of the period in which every meeting was recorded, by this replica or by its peers.
     watched_since: Timestamp,
     running: HashMap<RoomKey, Meeting>,
     visits: HashMap<RoomKey, Visit>,

@@ -207,7 +207,7 @@ fn format_release(check: &CheckView) -> Option<String> {
     Some(cell(check.jitsi.as_ref()?) + verdict)
 }
 
-/// Formats the steps of joining, unless nobody has tried any lately. A step that is checked on no shard has no column.
+/// Formats the table of join steps, which is empty without recent attempts. Omits the steps that no shard checks.
 fn format_joining(shards: &[&ShardStatus]) -> String {
     if shards.iter().flat_map(|shard| &shard.check.joining).all(|step| step.attempts == 0) {
         return String::new();

@@ -22,7 +22,7 @@ const FILE_BYTES: usize = 200_000;
 /// The shortest time that a join takes. It is long, so that the delays of a busy machine hardly change it.
 const JOIN_DELAY: Duration = Duration::from_secs(5);
 
-/// What the participants have done and seen.
+/// The participants' own measurements, with which the metrics are compared.
 #[derive(Debug, Default)]
 pub(super) struct Record {
     /// The shards that each meeting has been on, in order.
