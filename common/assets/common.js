@@ -204,7 +204,9 @@ export class Log {
       if (event.id <= this.last?.id) continue;
       this.last = event;
       const mark = make("span", { class: `state ${event.weight}` }, make("span", { class: "out-of-sight" }, `${{ good: "OK", warn: "Warning", bad: "Error" }[event.weight] ?? "Info"}:`));
-      this.list.prepend(make("li", {}, time(event.at_ms), mark, make("span", { class: "what" }, ...this.render(event))));
+      const item = make("li", { "data-at": event.at_ms }, time(event.at_ms), mark, make("span", { class: "what" }, ...this.render(event)));
+      // A move can arrive after later events.
+      this.list.insertBefore(item, [...this.list.children].find((other) => Number(other.dataset.at) <= event.at_ms) ?? null);
     }
     while (this.list.childElementCount > this.most) this.list.lastElementChild.remove();
     if (!quiet && events.length) text(this.aloud, events.slice(-3).map((event) => event.text).join(". "));

@@ -179,7 +179,7 @@ function showRoom(room) {
   fill($("explained-room"), "Room ", ...title);
 
   const owner = room.owner && !room.pin ? ` ${room.owner.own ? "This replica" : `Replica ${room.owner.address}`} is responsible for placing it.` : "";
-  const silent = room.silent_replicas ? ` (no response from ${count(room.silent_replicas, "replica", "replicas")})` : "";
+  const silent = room.silent_replicas ? ` (no count from ${count(room.silent_replicas, "replica", "replicas")})` : "";
   const participants = room.pin ? ` Participants: ${known(room.participants, !silent)}${silent}.` : "";
   text($("explained-place"), `It is ${room.why}.${participants}${owner}`);
 

@@ -18,9 +18,11 @@ fn shard(name: &str, rooms: u32) -> Value {
 /// Opens the page of one of two replicas. Its pin table has nine slots and five rooms, one with local participants.
 async fn open(shards: &[Value]) -> Browser {
     let member = |id: &str| json!({"id": id, "address": id, "state": "ready", "own": id == "one", "started_ms": 0});
+    let events = [(1, 2000, "second"), (2, 3000, "third"), (3, 1000, "first")]
+        .map(|(id, at_ms, text)| json!({"id": id, "at_ms": at_ms, "text": text, "weight": "good"}));
     let update = json!({
         "full": true, "at": 1, "every_s": 10, "shards": shards, "trends": {"a": [0, 0, 0]},
-        "members": [member("one"), member("two")],
+        "members": [member("one"), member("two")], "events": events,
         "own": {"started_ms": 0, "rooms": 9, "max_rooms": 100, "expects_shards": true, "missing_replicas": 0},
     });
     let rooms = [("1", 2), ("2", 0), ("3", 0), ("4", 0), ("5", 0)]
@@ -80,6 +82,20 @@ async fn page_lists_checks_and_steps_with_failing_shards_first() {
             "Media: unconfirmed",
         ])
     );
+    browser.close().await;
+
+    let browser = open(&["a", "b", "c", "d", "e", "f", "g", "h"].map(|name| checked(name, "ok"))).await;
+    browser.set_viewport(390, 800).await;
+    let hidden = "const box = document.querySelector('.checks .scroll'); return box.scrollHeight - box.clientHeight";
+    assert_eq!(browser.run(hidden).await, 0, "a phone shows no scroll bar");
+    browser.close().await;
+}
+
+#[tokio::test]
+#[ignore = "needs Chromium: make test-all"]
+async fn events_are_listed_by_time_and_not_by_arrival() {
+    let browser = open(&[shard("a", 5)]).await;
+    assert_eq!(texts(&browser, "#log .what").await, json!(["third", "second", "first"]));
     browser.close().await;
 }
 
