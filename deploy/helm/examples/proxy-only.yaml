@@ -1,5 +1,5 @@
 # Proxies in front of shards that another chart manages. Add --set proxy.config.jitsi.domain=DOMAIN.
-# See "On Kubernetes" in docs/replace-haproxy.md.
+# See docs/replace-haproxy-kubernetes.md.
 controller: {enabled: false}
 proxy:
   enabled: true

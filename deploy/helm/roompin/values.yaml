@@ -1,8 +1,8 @@
 # The chart has four parts, which you can enable independently: `controller`, `jitsi`, `proxy` and `machines`.
 #
-# Helm installs the CRDs in crds/, but never upgrades them. Before you upgrade the chart, apply them with
-# `kubectl apply --server-side --force-conflicts -f crds/`. Without --force-conflicts, kubectl refuses to change the
-# fields that Helm has written.
+# Helm installs the CRDs with the controller, but never upgrades them. Before you upgrade the controller, or enable it in
+# an existing release, run `helm show crds CHART | kubectl apply --server-side --force-conflicts -f -`. Without
+# --force-conflicts, kubectl refuses to change the fields that Helm has written.
 #
 # `make reference` generates values.schema.json and docs/reference/chart.md from this file. Every key needs a comment.
 
@@ -14,11 +14,37 @@ image:
   # Image tag. If empty, defaults to the chart's `appVersion`. Quote numeric tags such as `"1.10"` or `"0123"`.
   # Otherwise, Helm parses them as numbers and drops digits.
   tag: ""
+  # Digest that pins the image, such as `sha256:…`. The tag then only names the release.
+  digest: ""
   # Image pull policy for the pods that the chart creates.
   pullPolicy: IfNotPresent
 # Secrets for pulling the image, such as `[{name: registry}]`. The chart's Jitsi resource gets them too, unless you set
 # `imagePullSecrets` in `jitsi.spec`.
 imagePullSecrets: []
+# Prefix of the objects' names, of up to 40 characters. If empty, defaults to the release name. Set it before you
+# install, because a change replaces the proxies with new ones that have other keys and no pins.
+fullnameOverride: ""
+# Additional labels for the chart's objects and pods, except `extraObjects`.
+commonLabels: {}
+# Additional objects, such as a Certificate or a ConfigMap with an error page. Each is a map or a string, and can use
+# Helm's template syntax.
+extraObjects: []
+
+# A NetworkPolicy for each of `controller`, `proxy` and `machines` restricts incoming connections. Only a proxy's own
+# replicas can reach its port 7946. The ports of `proxy.config.haproxy` and `proxy.config.media` are open. The lists
+# below hold NetworkPolicy peers. A Jitsi resource has its own policies.
+networkPolicy:
+  # Creates the policies.
+  enabled: true
+  # Clients of port 9090, which has the metrics and the status pages. If empty, defaults to pods labelled
+  # `app.kubernetes.io/name: prometheus` in any namespace. For media routers, `machines` also admits the pods of its
+  # namespace, and this chart's proxies in any namespace.
+  metricsFrom: []
+  # Clients of the proxies' HTTP and HTTPS ports, such as your ingress controller. If empty, any client can connect.
+  clientsFrom: []
+  # Clients of the REST API on port 3000, besides the recorders of a Jitsi. If empty, any client can connect, and a
+  # part whose `rest.protected` is false gets no policy, so that your own policy stays in force.
+  restFrom: []
 
 # The controller watches Jitsi resources and deploys their shards and proxies.
 controller:
@@ -62,6 +88,10 @@ controller:
   extraArgs: []
   # Additional environment variables, in the same format as a container's `env` field.
   extraEnv: []
+  # Additional volumes, in the same format as a pod's `volumes` field.
+  extraVolumes: []
+  # Additional mounts, in the same format as a container's `volumeMounts` field.
+  extraVolumeMounts: []
   # Log format: `text` or `json`.
   logFormat: json
   # Log level (`error`, `warn`, `info` or `debug`), or a filter such as `controller=debug,warn`.
@@ -121,17 +151,19 @@ proxy:
   enabled: false
   # Number of proxy replicas.
   replicas: 2
-  # Proxy configuration. See docs/reference/configuration.md. The chart sets `listen`, as well as the addresses and
-  # paths in `admin`, `cluster` and `snapshot`. It also changes the default of `log.format` to `json`, and that of
-  # `jitsi.domain`, which turns on the meeting check and the silent rejoin, to `ingress.host`. Unless you set
-  # `shards.static`, `shards.dns` or `shards.kubernetes`, every Service in the release's namespace with the label
-  # `app.kubernetes.io/component=web` is treated as a shard.
+  # Proxy configuration. See docs/reference/configuration.md. The chart sets `listen` to port 8080, and for a `tls`
+  # section also to 8443, which is the default of `tls.listen`. It sets the addresses and paths in `admin`, `cluster`
+  # and `snapshot`. It also changes the default of `log.format` to `json`, and that of `jitsi.domain`, which turns on
+  # the meeting check and the silent rejoin, to `ingress.host`. Unless you set `shards.static`, `shards.dns` or
+  # `shards.kubernetes`, every Service in the release's namespace with the label `app.kubernetes.io/component=web` is
+  # treated as a shard.
   config: {}
+  # Creates a Role and its binding in each namespace that `config` watches. If you may not create them all, set this
+  # value to false, and have an administrator apply the output of `helm template --show-only templates/proxy-rbac.yaml`.
+  createRoles: true
   # Name of an existing Secret with the mesh key in `mesh.key`, the secret for room keys in `room.key` and the admin API
   # token in `token`. If empty, `helm install` generates them, and upgrades preserve them. Required if the chart is
-  # rendered without access to the cluster, as with Argo CD or `helm template`. To create the Secret, run
-  # `for key in mesh.key room.key token; do openssl rand -hex 32 > $key; done` and
-  # `kubectl create secret generic roompin-keys --from-file=mesh.key,room.key,token`.
+  # rendered without access to the cluster. See docs/gitops.md.
   existingSecret: ""
   # Name of an existing Secret that contains only the mesh key, in `mesh.key`. This value and the next are for sites
   # that already run with them, and keep their room key. A new site uses `existingSecret`.
@@ -141,6 +173,13 @@ proxy:
   # Name of an existing Secret whose `shard.key` entry contains the shard module's keys, one on each line. If set, the
   # chart also sets `shard_module.key_file`. See docs/moving-rooms.md.
   existingShardKeySecret: ""
+  # Additional environment variables, in the same format as a container's `env` field.
+  extraEnv: []
+  # Additional volumes, in the same format as a pod's `volumes` field. They supply the files that `config` names. See
+  # docs/replace-haproxy-kubernetes.md.
+  extraVolumes: []
+  # Additional mounts, in the same format as a container's `volumeMounts` field.
+  extraVolumeMounts: []
   # Compute resources for the container.
   resources:
     # Resource requests.
@@ -166,7 +205,7 @@ proxy:
   nodeSelector: {}
   # Tolerations for the pods.
   tolerations: []
-  # Affinity rules for the pods. If empty, the replicas are scheduled on different nodes where possible.
+  # Affinity rules for the pods, as in `controller.affinity`.
   affinity: {}
   # Settings for the Service in front of the proxies.
   service:
@@ -174,8 +213,26 @@ proxy:
     type: ClusterIP
     # Annotations to add to the Service.
     annotations: {}
+    # Additional labels for the Service.
+    labels: {}
     # Port that the Service exposes.
     port: 80
+    # Port that the Service exposes for HTTPS, if `config` has a `tls` section.
+    httpsPort: 443
+    # Fixed node ports.
+    nodePorts:
+      # Node port for HTTP. If `null`, Kubernetes chooses one.
+      http: null
+      # Node port for HTTPS. If `null`, Kubernetes chooses one.
+      https: null
+    # `Local` preserves the clients' addresses behind a load balancer or a node port.
+    externalTrafficPolicy: ""
+    # Class of the load balancer. If empty, the cluster's default applies.
+    loadBalancerClass: ""
+    # Address to request for the load balancer.
+    loadBalancerIP: ""
+    # Networks that may connect to the load balancer, in CIDR notation.
+    loadBalancerSourceRanges: []
   # Settings for the Ingress that exposes the proxies.
   ingress:
     # Creates the Ingress.
@@ -210,6 +267,10 @@ machines:
   filesSecret: ""
   # Additional environment variables, in the same format as a container's `env` field.
   extraEnv: []
+  # Additional volumes, in the same format as a pod's `volumes` field.
+  extraVolumes: []
+  # Additional mounts, in the same format as a container's `volumeMounts` field.
+  extraVolumeMounts: []
   # Image with its tag. If empty, defaults to the chart's image. That image has no shell, so the `custom` provider needs
   # an image of your own that contains your scripts and `/usr/local/bin/roompin-controller`.
   image: ""
@@ -233,6 +294,10 @@ machines:
     type: ClusterIP
     # Annotations to add to the Service, such as the one that makes a load balancer internal.
     annotations: {}
+    # `Local` preserves the sidecars' addresses, so that `networkPolicy.restFrom` can name them.
+    externalTrafficPolicy: ""
+    # Address to request for the load balancer.
+    loadBalancerIP: ""
     # Networks that may connect to the load balancer, in CIDR notation.
     loadBalancerSourceRanges: []
   # Settings for the PersistentVolumeClaim that stores the state. `helm uninstall` does not delete the claim.
@@ -274,6 +339,8 @@ machines:
 monitoring:
   # Creates a PrometheusRule with the alerts. Requires the Prometheus Operator CRDs. See docs/alerts.md.
   alerts: false
+  # Names of alerts to omit, such as `[RoompinSplitHealed]`. An unknown name fails the rendering.
+  disabledAlerts: []
   # Creates PodMonitors for the controller and for `machines`. Requires the Prometheus Operator CRDs. To monitor the pods
   # that belong to a Jitsi resource, set `metrics: true` in that resource's spec.
   podMonitor: false

@@ -179,7 +179,7 @@ def check_manifests(release):
         # The controller's own image, and the one that it uses for proxies.
         assert re.findall(r"[\w./:-]+/roompin:[\w.-]+", text) == [f"{IMAGE}:{VERSION}"] * 2
     with tarfile.open(chart) as archive:
-        assert "roompin/crds/jitsis.yaml" in archive.getnames()
+        assert "roompin/charts/crds/crds/jitsis.yaml" in archive.getnames()
     contents = run("tar", "--extract", "--to-stdout", "--file", chart)
     assert set(re.findall(r"github.com/(\S+?)/blob/HEAD/docs", contents)) == {REPOSITORY}
 

@@ -1,9 +1,21 @@
+{{/* The prefix of the objects' names. */}}
 {{- define "roompin.name" -}}
-{{- .Release.Name | trunc 40 | trimSuffix "-" -}}
+{{- .Values.fullnameOverride | default .Release.Name | toString | trunc 40 | trimSuffix "-" -}}
+{{- end -}}
+
+{{/* Ignores `fullnameOverride`, because a renamed Jitsi would be a second one. */}}
+{{- define "roompin.jitsiName" -}}
+{{- .Values.jitsi.name | default (.Release.Name | trunc 40 | trimSuffix "-") -}}
 {{- end -}}
 
 {{- define "roompin.image" -}}
 {{- printf "%s:%s" .Values.image.repository (.Values.image.tag | default .Chart.AppVersion) -}}
+{{- with .Values.image.digest -}}
+{{- if not (regexMatch "^sha(256:[0-9a-f]{64}|512:[0-9a-f]{128})$" (toString .)) -}}
+{{- fail "image.digest must be sha256: followed by 64 hexadecimal digits" -}}
+{{- end -}}
+@{{ . }}
+{{- end -}}
 {{- end -}}
 
 {{/*
@@ -13,7 +25,7 @@ gets the chart's tag, unless its controller may have another default.
 {{- define "roompin.jitsiTag" -}}
 {{- $old := dict -}}
 {{- if .Capabilities.APIVersions.Has "apps.jit.si/v1alpha1" -}}
-{{- $old = lookup "apps.jit.si/v1alpha1" "Jitsi" .Release.Namespace (.Values.jitsi.name | default (include "roompin.name" .)) -}}
+{{- $old = lookup "apps.jit.si/v1alpha1" "Jitsi" .Release.Namespace (include "roompin.jitsiName" .) -}}
 {{- end -}}
 {{- $options := list .Values.controller.extraArgs .Values.controller.extraEnv | toJson -}}
 {{- if $old -}}
@@ -23,12 +35,14 @@ gets the chart's tag, unless its controller may have another default.
 {{- end -}}
 {{- end -}}
 
-{{/* Labels of all objects. Call with (dict "root" . "component" "controller"). */}}
+{{/*
+Labels of all objects. Call with a part, which is (dict "root" . "component" "controller"), and can have more "labels".
+The selector's labels cannot be replaced.
+*/}}
 {{- define "roompin.labels" -}}
-helm.sh/chart: {{ printf "%s-%s" .root.Chart.Name .root.Chart.Version }}
-app.kubernetes.io/version: {{ .root.Chart.AppVersion | quote }}
-app.kubernetes.io/managed-by: {{ .root.Release.Service }}
-{{ include "roompin.selector" . }}
+{{- $own := dict "helm.sh/chart" (printf "%s-%s" .root.Chart.Name .root.Chart.Version | replace "+" "_")
+      "app.kubernetes.io/version" .root.Chart.AppVersion "app.kubernetes.io/managed-by" .root.Release.Service -}}
+{{- merge (include "roompin.selector" . | fromYaml) (.labels | default dict) $own (.root.Values.commonLabels | default dict) | toYaml -}}
 {{- end -}}
 
 {{- define "roompin.selector" -}}
@@ -37,69 +51,12 @@ app.kubernetes.io/instance: {{ .root.Release.Name | quote }}
 app.kubernetes.io/component: {{ .component }}
 {{- end -}}
 
-{{/*
-Returns "true" if the chart is rendered with access to the cluster, unlike with `helm template` or Argo CD. Looks up the
-default ServiceAccount or, if the release's namespace does not exist yet, the namespace "default".
-*/}}
-{{- define "roompin.hasCluster" -}}
-{{- if or (lookup "v1" "ServiceAccount" .Release.Namespace "default") (lookup "v1" "Namespace" "" "default") }}true{{ end -}}
-{{- end -}}
-
-{{/*
-Returns the base64 value of a key in one of the release's Secrets: the existing value, or else NEW. Call with
-(dict "root" . "secret" NAME "key" KEY "new" NEW).
-
-Fails without access to the cluster, because each rendering would generate a different value, and new pods could not
-authenticate to old ones.
-*/}}
-{{- define "roompin.kept" -}}
-{{- $old := lookup "v1" "Secret" .root.Release.Namespace .secret -}}
-{{- if not (or $old (include "roompin.hasCluster" .root)) -}}
-{{- fail "proxy.existingSecret is missing: without access to the cluster, each rendering would generate different keys. Create a Secret with mesh.key, room.key and token, and set this value to its name" -}}
-{{- end -}}
-{{- dig "data" .key .new $old -}}
-{{- end -}}
-
-{{/*
-Returns "true" if the chart generates the proxies' room key. Another key would discard the pins, so the site keeps what
-it runs with. The first pod shows that best, because a rollout replaces it last. Only a site without pods, workload
-and configuration is new. Without access to the cluster, no site is known to be new.
-*/}}
-{{- define "roompin.generatesRoomKey" -}}
-{{- $name := printf "%s-proxy" (include "roompin.name" .) -}}
-{{- $namespace := .Release.Namespace -}}
-{{- $workload := lookup "v1" "Pod" $namespace (printf "%s-0" $name) | default (lookup "apps/v1" "StatefulSet" $namespace $name) -}}
-{{- $workload = $workload | default (lookup "apps/v1" "Deployment" $namespace $name) -}}
-{{- $site := $workload.spec | default (lookup "v1" "ConfigMap" $namespace $name).data -}}
-{{- $config := toJson (lookup "v1" "ConfigMap" $namespace $name).data -}}
-{{- if and $workload (contains "/secrets/room.key" $config) (not (dig "rooms" "key_file" "" .Values.proxy.config)) -}}
-{{- fail (printf "The proxies have the room key of proxy.existingSecret, and another key would discard the pins. Keep that value, or run `kubectl delete statefulset,deployment %s --ignore-not-found --cascade=foreground` while no meeting is running" $name) -}}
-{{- else if not $site -}}
-{{- include "roompin.hasCluster" . -}}
-{{- else if contains "generated-room.key" (toJson $site) -}}
-{{- if and $workload (not (lookup "v1" "Secret" $namespace (printf "%s-room-key" $name))) -}}
-{{- fail (printf "The Secret %s-room-key is missing, and a new key would discard the pins. Restore it, or run `kubectl delete statefulset,deployment %s --ignore-not-found --cascade=foreground` while no meeting is running" $name $name) -}}
-{{- end -}}
-true
-{{- end -}}
-{{- end -}}
-
 {{/* Returns a `logLevel` value as text. Helm reads an unquoted `off` as false. */}}
 {{- define "roompin.logLevel" -}}
 {{- eq (toString .) "false" | ternary "off" (toString .) -}}
 {{- end -}}
 
-{{/* The Secrets with the REST API's public keys, by the name of their volume and directory. Call with a `rest` value. */}}
-{{- define "roompin.restKeys" -}}
-{{- with .keySecret }}
-keys: {{ . | quote }}
-{{- end }}
-{{- with .sidecarKeySecret }}
-sidecar-keys: {{ . | quote }}
-{{- end }}
-{{- end -}}
-
-{{/* Environment variables for the REST API. Call with a `rest` value. The pod must mount `roompin.restKeys`. */}}
+{{/* Environment variables for the REST API. Call with a `rest` value. `roompin.pod` mounts the keys. */}}
 {{- define "roompin.restEnv" -}}
 - {name: PROTECTED_API, value: {{ .protected | quote }}}
 {{- with .keyServer }}
@@ -119,31 +76,25 @@ sidecar-keys: {{ . | quote }}
 {{- end }}
 {{- end -}}
 
-{{/* Labels of a pod. Call with (dict "labels" (dict "root" . "component" NAME) "values" VALUES). The selector's labels win. */}}
-{{- define "roompin.podLabels" -}}
-{{- merge (include "roompin.selector" .labels | fromYaml) (.values.podLabels | default dict) | toYaml -}}
-{{- end -}}
-
-{{/*
-The fields of a pod's spec that every part has, and the security context of its container. Call with the part's values.
-After `helm upgrade --reuse-values` from 0.3.0, the values lack the default security contexts, so they are repeated here.
-*/}}
-{{- define "roompin.podFields" -}}
-{{- $given := .podSecurityContext | default dict -}}
-{{- $restricted := dict "runAsNonRoot" true "seccompProfile" (dict "type" "RuntimeDefault") -}}
-{{- if not (hasKey $given "runAsNonRoot") -}}
-{{- $restricted = merge $restricted (dict "runAsUser" 65532 "runAsGroup" 65532 "fsGroup" 65532) -}}
-{{- end -}}
-securityContext: {{- mergeOverwrite $restricted $given | toYaml | nindent 2 }}
-{{- with .priorityClassName }}
-priorityClassName: {{ . | quote }}
+{{/* The fields that the Services of the proxies and of `machines` share. Call with a `service` value. */}}
+{{- define "roompin.serviceFields" -}}
+type: {{ .type }}
+{{- range $field, $value := pick . "externalTrafficPolicy" "loadBalancerClass" "loadBalancerIP" "loadBalancerSourceRanges" }}
+{{- if $value }}
+{{ $field }}: {{ toJson $value }}
 {{- end }}
-{{- with .topologySpreadConstraints }}
-topologySpreadConstraints: {{- toYaml . | nindent 2 }}
 {{- end }}
 {{- end -}}
 
-{{- define "roompin.containerSecurity" -}}
-{{- $restricted := dict "allowPrivilegeEscalation" false "readOnlyRootFilesystem" true "capabilities" (dict "drop" (list "ALL")) -}}
-{{- mergeOverwrite $restricted (.securityContext | default dict) | toYaml -}}
+{{/* Call with a part. */}}
+{{- define "roompin.disruptionBudget" -}}
+apiVersion: policy/v1
+kind: PodDisruptionBudget
+metadata:
+  name: {{ include "roompin.name" .root }}-{{ .component }}
+  labels: {{- include "roompin.labels" . | nindent 4 }}
+spec:
+  maxUnavailable: 1
+  selector:
+    matchLabels: {{- include "roompin.selector" . | nindent 6 }}
 {{- end -}}

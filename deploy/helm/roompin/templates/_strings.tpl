@@ -4,7 +4,7 @@ where it expects a string, and a template prints a large number as 2.0261226e+07
 Every template that reads such values calls it first, with the root context.
 */}}
 {{- define "roompin.restoreStrings" -}}
-{{- range $key := list "image" "imagePullSecrets" "controller" "proxy" "machines" "monitoring" -}}
+{{- range $key := list "image" "imagePullSecrets" "controller" "proxy" "machines" "monitoring" "commonLabels" "networkPolicy" -}}
 {{- include "roompin.restore" (dict "parent" $.Values "key" $key "path" $key) -}}
 {{- end -}}
 {{- include "roompin.restore" (dict "parent" .Values.jitsi "key" "name" "path" "jitsi.name") -}}
@@ -22,7 +22,7 @@ its OpenAPI "schema" says so. Without a type there, its name decides; "string" p
       "existingAdminTokenSecret" "existingSecret" "existingShardKeySecret"
       "className" "host" "tlsSecretName" "name" "envSecret" "filesSecret" -}}
 {{- $fields := list "key" "value" "secretName" "claimName" "subPath" "path" "prefix" "image" "namespace" "sectionName" -}}
-{{- $collections := list "annotations" "podAnnotations" "labels" "podLabels" "matchLabels" "nodeSelector" "values" "namespaces" "command" "args"
+{{- $collections := list "annotations" "podAnnotations" "labels" "podLabels" "commonLabels" "matchLabels" "nodeSelector" "values" "namespaces" "command" "args"
       "extraArgs" "issuers" "tags" -}}
 {{- if eq .key "config" -}}
   {{- /* The proxy parses its configuration itself. */ -}}

@@ -4,7 +4,7 @@
 apiVersion: apps.jit.si/v1alpha1
 kind: Jitsi
 metadata:
-  name: {{ $jitsi.name | default (include "roompin.name" .) | quote }}
+  name: {{ include "roompin.jitsiName" . | quote }}
   labels: {{- include "roompin.labels" (dict "root" . "component" "jitsi") | nindent 4 }}
   annotations:
     # Otherwise, `helm uninstall` or an upgrade without `jitsi.enabled` would end all conferences.
@@ -28,8 +28,7 @@ spec:
   {{- if not $spec.domain }}
   {{- fail "jitsi.domain is missing: set it to the public host name, such as meet.example.org" }}
   {{- end }}
-  {{- $version := first (.Files.Get "crds/jitsis.yaml" | fromYaml).spec.versions }}
-  {{- $schema := $version.schema.openAPIV3Schema.properties.spec }}
+  {{- $schema := .Files.Get "files/jitsi-spec.json" | fromJson }}
   {{- include "roompin.rejectUnknownFields" (dict "value" $spec "schema" $schema "path" "jitsi.spec") }}
   {{- include "roompin.restore" (dict "parent" (dict "spec" $spec) "key" "spec" "path" "jitsi.spec" "schema" $schema) }}
   {{- toYaml $spec | nindent 2 }}

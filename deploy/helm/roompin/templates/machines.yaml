@@ -2,15 +2,14 @@
 {{- /* The value is missing after `helm upgrade --reuse-values` from a chart that did not have it. */}}
 {{- $m := .Values.machines | default dict }}
 {{- if $m.enabled }}
-{{- $labels := dict "root" . "component" "machines" }}
+{{- $part := dict "root" . "component" "machines" }}
 {{- $name := printf "%s-machines" (include "roompin.name" .) }}
-{{- $keys := include "roompin.restKeys" $m.rest | fromYaml }}
 {{- $groups := dict "groupEntries" ($m.groups | default list) | toPrettyJson }}
 apiVersion: v1
 kind: ConfigMap
 metadata:
   name: {{ $name }}
-  labels: {{- include "roompin.labels" $labels | nindent 4 }}
+  labels: {{- include "roompin.labels" $part | nindent 4 }}
 data:
   groups.json: |
     {{- $groups | nindent 4 }}
@@ -19,7 +18,7 @@ apiVersion: apps/v1
 kind: StatefulSet
 metadata:
   name: {{ $name }}
-  labels: {{- include "roompin.labels" $labels | nindent 4 }}
+  labels: {{- include "roompin.labels" $part | nindent 4 }}
 spec:
   # A second replica would launch its own machines.
   replicas: 1
@@ -27,93 +26,9 @@ spec:
   # With the default policy, a corrected value would not replace a pod that never became ready.
   podManagementPolicy: Parallel
   selector:
-    matchLabels: {{- include "roompin.selector" $labels | nindent 6 }}
-  template:
-    metadata:
-      labels: {{- include "roompin.podLabels" (dict "labels" $labels "values" $m) | nindent 8 }}
-      annotations:
-        # The kubelet updates a mounted file late. The restart ensures that a reset reads the new groups.
-        checksum/groups: {{ sha256sum $groups | quote }}
-        {{- with $m.podAnnotations }}
-        {{- toYaml . | nindent 8 }}
-        {{- end }}
-    spec:
-      automountServiceAccountToken: false
-      enableServiceLinks: false
-      {{- include "roompin.podFields" $m | nindent 6 }}
-      {{- with .Values.imagePullSecrets }}
-      imagePullSecrets: {{- toYaml . | nindent 8 }}
-      {{- end }}
-      containers:
-        - name: machines
-          image: {{ $m.image | default (include "roompin.image" .) | quote }}
-          imagePullPolicy: {{ .Values.image.pullPolicy }}
-          command: [/usr/local/bin/roompin-controller]
-          args:
-            - machines
-            - {{ required "machines.name is missing: set it to the name with which the machines are tagged, such as 'prod'" $m.name | printf "--name=%s" | quote }}
-            - --groups=/groups/groups.json
-            - --state=/data/state
-            - --listen=[::]:9090
-            - --rest-listen=[::]:3000
-            - --log-format={{ $m.logFormat }}
-            - --log-level={{ include "roompin.logLevel" $m.logLevel }}
-          {{- with $m.envSecret }}
-          envFrom:
-            - secretRef: {name: {{ . | quote }}}
-          {{- end }}
-          env:
-            {{- include "roompin.restEnv" $m.rest | nindent 12 }}
-            {{- with $m.extraEnv }}
-            {{- toYaml . | nindent 12 }}
-            {{- end }}
-          ports:
-            - {name: http, containerPort: 9090}
-            - {name: rest, containerPort: 3000}
-          volumeMounts:
-            - {name: data, mountPath: /data}
-            - {name: groups, mountPath: /groups, readOnly: true}
-            - {name: tmp, mountPath: /tmp}
-            {{- if $m.filesSecret }}
-            - {name: files, mountPath: /files, readOnly: true}
-            {{- end }}
-            {{- range $volume, $_ := $keys }}
-            - {name: {{ $volume }}, mountPath: /{{ $volume }}, readOnly: true}
-            {{- end }}
-          livenessProbe:
-            httpGet: {path: /healthz, port: http}
-            periodSeconds: 20
-            timeoutSeconds: 5
-            failureThreshold: 9
-          readinessProbe:
-            httpGet: {path: /readyz, port: http}
-            periodSeconds: 5
-            timeoutSeconds: 5
-            failureThreshold: 3
-          resources: {{- toYaml $m.resources | nindent 12 }}
-          securityContext: {{- include "roompin.containerSecurity" $m | nindent 12 }}
-      volumes:
-        - name: groups
-          configMap: {name: {{ $name }}}
-        - name: tmp
-          emptyDir: {}
-        {{- with $m.filesSecret }}
-        - name: files
-          secret: {secretName: {{ . | quote }}}
-        {{- end }}
-        {{- range $volume, $secret := $keys }}
-        - name: {{ $volume }}
-          secret: {secretName: {{ $secret | quote }}}
-        {{- end }}
-      {{- with $m.nodeSelector }}
-      nodeSelector: {{- toYaml . | nindent 8 }}
-      {{- end }}
-      {{- with $m.tolerations }}
-      tolerations: {{- toYaml . | nindent 8 }}
-      {{- end }}
-      {{- with $m.affinity }}
-      affinity: {{- toYaml . | nindent 8 }}
-      {{- end }}
+    matchLabels: {{- include "roompin.selector" $part | nindent 6 }}
+  {{- $pod := include "roompin.machinesPod" (dict "name" $name "values" $m "groups" $groups) }}
+  template: {{- include "roompin.pod" (dict "part" $part "pod" $pod) | nindent 4 }}
   volumeClaimTemplates:
     - metadata: {name: data}
       spec:
@@ -128,16 +43,13 @@ apiVersion: v1
 kind: Service
 metadata:
   name: {{ $name }}
-  labels: {{- include "roompin.labels" $labels | nindent 4 }}
+  labels: {{- include "roompin.labels" $part | nindent 4 }}
   {{- with $m.service.annotations }}
   annotations: {{- toYaml . | nindent 4 }}
   {{- end }}
 spec:
-  type: {{ $m.service.type }}
-  {{- with $m.service.loadBalancerSourceRanges }}
-  loadBalancerSourceRanges: {{- toYaml . | nindent 4 }}
-  {{- end }}
-  selector: {{- include "roompin.selector" $labels | nindent 4 }}
+  {{- include "roompin.serviceFields" $m.service | nindent 2 }}
+  selector: {{- include "roompin.selector" $part | nindent 4 }}
   ports:
     - {name: rest, port: 3000, targetPort: rest, protocol: TCP}
 ---
@@ -146,11 +58,50 @@ apiVersion: v1
 kind: Service
 metadata:
   name: {{ $name }}-status
-  labels: {{- include "roompin.labels" $labels | nindent 4 }}
+  labels: {{- include "roompin.labels" $part | nindent 4 }}
 spec:
   clusterIP: None
   publishNotReadyAddresses: true
-  selector: {{- include "roompin.selector" $labels | nindent 4 }}
+  selector: {{- include "roompin.selector" $part | nindent 4 }}
   ports:
     - {name: http, port: 9090, targetPort: http, protocol: TCP}
+{{- end }}
+
+{{- define "roompin.machinesPod" }}
+{{- $m := .values }}
+# The kubelet updates a mounted file late. The restart ensures that a reset reads the new groups.
+annotations: {checksum/groups: {{ sha256sum .groups | quote }}}
+spec: {automountServiceAccountToken: false, enableServiceLinks: false}
+container:
+  command: [/usr/local/bin/roompin-controller]
+  args:
+    - machines
+    - {{ required "machines.name is missing: set it to the name with which the machines are tagged, such as 'prod'" $m.name | printf "--name=%s" | quote }}
+    - --groups=/groups/groups.json
+    - --state=/data/state
+    - --listen=[::]:9090
+    - --rest-listen=[::]:3000
+    - --log-format={{ $m.logFormat }}
+    - --log-level={{ include "roompin.logLevel" $m.logLevel }}
+  {{- with $m.envSecret }}
+  envFrom: [{secretRef: {name: {{ . | quote }}}}]
+  {{- end }}
+  env: {{- include "roompin.restEnv" $m.rest | nindent 4 }}
+  ports:
+    - {name: http, containerPort: 9090}
+    - {name: rest, containerPort: 3000}
+  volumeMounts:
+    - {name: data, mountPath: /data}
+    - {name: groups, mountPath: /groups, readOnly: true}
+    - {name: tmp, mountPath: /tmp}
+    {{- if $m.filesSecret }}
+    - {name: files, mountPath: /files, readOnly: true}
+    {{- end }}
+probePort: http
+volumes:
+  - {name: groups, configMap: {name: {{ .name }}}}
+  - {name: tmp, emptyDir: {}}
+  {{- with $m.filesSecret }}
+  - {name: files, secret: {secretName: {{ . | quote }}}}
+  {{- end }}
 {{- end }}

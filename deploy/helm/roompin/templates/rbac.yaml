@@ -1,5 +1,6 @@
+{{- include "roompin.restoreStrings" . }}
 {{- if and .Values.controller.enabled (ne (toString .Values.controller.createRoles) "false") }}
-{{- $labels := dict "root" . "component" "controller" }}
+{{- $part := dict "root" . "component" "controller" }}
 {{- $name := printf "%s-controller" (include "roompin.name" .) }}
 {{- $wide := .Values.controller.clusterWide }}
 {{- /* `make manifest` copies these rules to kustomize. A test fails if a rule is unused or missing. */}}
@@ -7,14 +8,14 @@ apiVersion: rbac.authorization.k8s.io/v1
 kind: {{ ternary "ClusterRole" "Role" $wide }}
 metadata:
   name: {{ $name }}
-  labels: {{- include "roompin.labels" $labels | nindent 4 }}
+  labels: {{- include "roompin.labels" $part | nindent 4 }}
 {{ .Files.Get "files/rules.yaml" }}
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: {{ ternary "ClusterRoleBinding" "RoleBinding" $wide }}
 metadata:
   name: {{ $name }}
-  labels: {{- include "roompin.labels" $labels | nindent 4 }}
+  labels: {{- include "roompin.labels" $part | nindent 4 }}
 roleRef:
   apiGroup: rbac.authorization.k8s.io
   kind: {{ ternary "ClusterRole" "Role" $wide }}
@@ -31,7 +32,7 @@ apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
 metadata:
   name: {{ $nodes }}
-  labels: {{- include "roompin.labels" $labels | nindent 4 }}
+  labels: {{- include "roompin.labels" $part | nindent 4 }}
 rules:
   - apiGroups: [""]
     resources: [nodes]
@@ -41,7 +42,7 @@ apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRoleBinding
 metadata:
   name: {{ $nodes }}
-  labels: {{- include "roompin.labels" $labels | nindent 4 }}
+  labels: {{- include "roompin.labels" $part | nindent 4 }}
 roleRef:
   apiGroup: rbac.authorization.k8s.io
   kind: ClusterRole
@@ -58,7 +59,7 @@ apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
 metadata:
   name: {{ .Release.Namespace }}-{{ $name }}-view
-  labels: {{- include "roompin.labels" $labels | nindent 4 }}
+  labels: {{- include "roompin.labels" $part | nindent 4 }}
     rbac.authorization.k8s.io/aggregate-to-view: "true"
 rules:
   - apiGroups: [apps.jit.si]
@@ -69,7 +70,7 @@ apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
 metadata:
   name: {{ .Release.Namespace }}-{{ $name }}-edit
-  labels: {{- include "roompin.labels" $labels | nindent 4 }}
+  labels: {{- include "roompin.labels" $part | nindent 4 }}
     rbac.authorization.k8s.io/aggregate-to-edit: "true"
 rules:
   - apiGroups: [apps.jit.si]
