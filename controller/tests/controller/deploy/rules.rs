@@ -64,6 +64,7 @@ pub(crate) fn invalid_selectors(objects: &[Value]) -> Vec<String> {
         Some("Deployment" | "StatefulSet" | "PodDisruptionBudget" | "PodMonitor") => {
             Some(object["spec"]["selector"]["matchLabels"].clone())
         }
+        Some("NetworkPolicy") => Some(object["spec"]["podSelector"]["matchLabels"].clone()),
         _ => None,
     };
     objects

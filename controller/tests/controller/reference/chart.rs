@@ -12,9 +12,11 @@ This page lists every value of the chart `deploy/helm/roompin`. The chart has fo
 independently: the controller, a `Jitsi` resource, proxies for shards that you manage yourself, and the autoscaler for
 machines. See [Install on Kubernetes](../install-kubernetes.md) for the installation and upgrade steps.
 
-An unknown value fails the rendering, and so does an unknown field in `jitsi.spec`. The chart does not check the content
-of free-form values, such as `affinity` or `proxy.config`. At the top level, it ignores `global`, `enabled`, `tags`,
-`exports` and `sops`, and keys that start with `x-` or a dot, which can hold YAML anchors.
+An unknown value fails the rendering, and so does an unknown field in `jitsi.spec`. In `proxy.config`, Helm checks the
+fields' names and shapes, required fields, and the form of durations, sizes, numbers and keywords. Only the proxy checks
+ranges, addresses, files and combinations of fields. The chart does not check the content of free-form values, such as
+`affinity`. At the top level, it ignores `global`, `enabled`, `tags`, `exports`, `crds` and `sops`, and keys that start
+with `x-` or a dot, which can hold YAML anchors.
 
 Logins and all other fields of the resource belong below `jitsi.spec`. Check your values with `helm template`, because
 `helm lint` does not fail for an unknown field there.";

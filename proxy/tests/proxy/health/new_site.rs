@@ -13,7 +13,7 @@ use testkit::{ControlPlane, cluster_command, repository};
 
 use super::shard::{OPEN, RECENT_APPLICATION, Shards};
 
-const GUIDE: &str = "docs/replace-haproxy.md";
+const GUIDES: [&str; 2] = ["docs/replace-haproxy.md", "docs/replace-haproxy-kubernetes.md"];
 const SYSTEM_DIRECTORY: &str = "/etc/roompin";
 const CONFIG: &str = "roompin.yaml";
 
@@ -27,9 +27,9 @@ fn run_proxy(directory: &Path, arguments: &str) {
     run(Command::new(env!("CARGO_BIN_EXE_roompin-proxy")).args(arguments.split(' ')).current_dir(directory));
 }
 
-/// Returns the code block of the guide that contains `text`.
+/// Returns the first code block of the guides that contains `text`.
 fn block_of_the_guide(text: &str) -> String {
-    let guide = repository::read(GUIDE);
+    let guide = GUIDES.map(repository::read).concat();
     let block = guide.split("```").skip(1).step_by(2).find(|block| block.contains(text)).unwrap();
     block.split_once('\n').unwrap().1.to_owned()
 }

@@ -4,23 +4,74 @@ use proxy_config::manual::{Entry, Manual, Shape};
 use serde_json::{Map, Value, json};
 use testkit::repository::{assert_matches_golden_file, file};
 
+/// Words that the reader accepts for `true` and `false`.
+const SWITCH_WORDS: [&str; 9] = ["true", "on", "yes", "enabled", "false", "off", "no", "disabled", "none"];
+/// Fields whose keywords are only examples.
+const OPEN_CHOICES: [&str; 2] = ["level", "min_version"];
+
 fn section_schema(manual: &Manual) -> Value {
     let properties: Map<_, _> = manual.0.iter().map(|entry| (entry.name.to_owned(), field_schema(entry))).collect();
-    json!({"type": ["object", "null"], "properties": properties, "additionalProperties": false})
+    let mut schema = json!({"type": ["object", "null"], "properties": properties, "additionalProperties": false});
+
+    let required: Vec<_> =
+        manual.0.iter().filter(|entry| entry.default == "required").map(|entry| entry.name).collect();
+    if !required.is_empty() {
+        schema["required"] = required.into();
+    }
+    schema
 }
 
-/// The reader interprets the text of a scalar, so the schema checks only names and shapes.
+/// Lets a string be one of `words` in any case. Otherwise, a validator reports the more readable `expected`.
+fn restrict_to_words(schema: &mut Value, words: &[&str], expected: Value) {
+    let any_case =
+        |c: char| if c.is_ascii_lowercase() { format!("[{c}{}]", c.to_ascii_uppercase()) } else { c.to_string() };
+    let words: Vec<String> = words.iter().map(|word| word.chars().map(any_case).collect()).collect();
+
+    schema["if"] = json!({"pattern": format!("^({})$", words.join("|"))});
+    schema["else"] = expected;
+}
+
+/// The reader interprets the text of a scalar, so each kind of value can also be a string.
+fn scalar_schema(entry: &Entry) -> Value {
+    let mut schema = json!({"type": ["string", "number", "boolean", "null"]});
+    let number = |pattern| json!({"type": ["string", "integer", "null"], "pattern": pattern, "minimum": 0});
+
+    match entry.values.as_str() {
+        "number" | "port" => schema = number("^[0-9][0-9_]*$"),
+        "size" => schema = number("^[0-9.]+ *([bkmgBKMG][a-zA-Z]*)? *$"),
+        "duration" => {
+            schema["if"] = json!({"enum": [0, "0", null]});
+            schema["else"] = json!({"type": "string", "pattern": "^([0-9.]+ *[dhmsDHMS][a-zA-Z]* *)+$"});
+        }
+        "boolean" => {
+            let words = [&SWITCH_WORDS[..], &["0", "1"]].concat();
+            restrict_to_words(&mut schema, &words, json!({"type": "boolean"}));
+        }
+        _ if entry.keywords.is_empty() || OPEN_CHOICES.contains(&entry.name) => {}
+        _ => {
+            let synonyms: &[&str] = if entry.keywords.contains(&"off") { &SWITCH_WORDS } else { &[] };
+            restrict_to_words(&mut schema, &[&entry.keywords[..], synonyms].concat(), json!({"enum": entry.keywords}));
+        }
+    }
+    schema
+}
+
+/// The schema checks names, shapes and the form of common values. Only the reader checks ranges and combinations.
 fn field_schema(entry: &Entry) -> Value {
     let scalar = json!({"type": ["string", "number", "boolean", "null"]});
-    let one_or_list = |item: Value| json!({"anyOf": [{"type": "array", "items": item}, item]});
 
     let mut schema = match entry.shape {
-        Shape::Scalar => scalar,
-        Shape::List => one_or_list(scalar),
+        Shape::Scalar => scalar_schema(entry),
+        Shape::List => json!({"type": ["array", "string", "number", "boolean", "null"], "items": scalar}),
         Shape::Map => json!({"type": ["object", "null"], "additionalProperties": scalar}),
         Shape::Section => section_schema(&entry.children),
-        Shape::Switch => json!({"anyOf": [section_schema(&entry.children), scalar]}),
-        Shape::Sections => one_or_list(section_schema(&entry.children)),
+        Shape::Switch => {
+            let mut section = section_schema(&entry.children);
+            section["type"] = json!(["object", "string", "boolean", "null"]);
+            restrict_to_words(&mut section, &SWITCH_WORDS, json!({"type": ["object", "boolean"]}));
+            section
+        }
+        Shape::Sections => json!({"type": ["array", "null"], "items": section_schema(&entry.children)}),
     };
 
     schema["description"] = description(entry).into();
