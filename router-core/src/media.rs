@@ -9,6 +9,7 @@
 mod allocator;
 mod bridge;
 mod flow;
+mod peers;
 mod saved;
 #[cfg(test)]
 mod simulation;
@@ -33,6 +34,7 @@ pub use self::{
     allocator::Bounds,
     bridge::{BridgeName, Bridges},
     flow::End,
+    peers::{Envelope, Peers, Purpose},
     saved::Saved,
 };
 use self::{allocator::FlowAllocator, flow::Flow, stun::Packet};
@@ -135,10 +137,26 @@ impl<S: Clone> Flows<S> {
         now: Timestamp,
         connect: impl FnMut(u16, SocketAddr) -> io::Result<S>,
     ) -> Result<S, Dropped> {
+        self.from_entry(client, None, bytes, now, connect)
+    }
+
+    /// Like [`Self::from_client`], for a packet that may have passed another router, the flow's [entry](Peers).
+    ///
+    /// # Errors
+    /// Returns the reason if the packet must be dropped.
+    pub fn from_entry(
+        &self,
+        client: Client,
+        entry: Option<SocketAddr>,
+        bytes: &[u8],
+        now: Timestamp,
+        connect: impl FnMut(u16, SocketAddr) -> io::Result<S>,
+    ) -> Result<S, Dropped> {
         let packet = Packet::read(bytes);
         if let Some(mut flows) = self.clients.get_mut(&client)
             && let Some((flow, socket)) = flow::choose(&mut flows, packet, now)
         {
+            flow.entry = entry;
             let was_pending = flow.is_pending();
             flow.pass_to_bridge(packet, bytes.len(), now)?;
             if was_pending && !flow.is_pending() {
@@ -159,19 +177,39 @@ impl<S: Clone> Flows<S> {
 
         let (port, socket) = self.allocator().admit(client, to, *address, connect)?;
         let mut flow = Flow::new(to, name.clone(), *address, port, bytes.len(), now);
+        flow.entry = entry;
         let passes = flow.pass_to_bridge(packet, bytes.len(), now);
         self.clients.entry(client).or_default().push((flow, socket.clone()));
         passes.map(|()| socket)
     }
 
-    /// Checks whether a packet that a bridge sent to a flow's `port` may be forwarded to the client.
+    /// Returns whether the client has an open flow.
+    #[must_use]
+    pub fn is_open(&self, client: Client) -> bool {
+        self.clients.get(&client).is_some_and(|flows| flows.iter().any(|(flow, _)| !flow.is_pending()))
+    }
+
+    /// Returns whether a packet that another router offers belongs to an open flow.
+    #[must_use]
+    pub fn owns(&self, client: Client, bytes: &[u8]) -> bool {
+        self.clients.get(&client).is_some_and(|flows| flows.iter().any(|(flow, _)| flow.owns(Packet::read(bytes))))
+    }
+
+    /// Checks whether a packet that a bridge sent to a flow's `port` may be forwarded to the client. Returns the router
+    /// through which it must go, if the client's last packet came through one.
     ///
     /// # Errors
     /// Returns the reason if the packet must be dropped.
-    pub fn from_bridge(&self, client: Client, port: u16, bytes: &[u8], now: Timestamp) -> Result<(), Dropped> {
+    pub fn from_bridge(
+        &self,
+        client: Client,
+        port: u16,
+        bytes: &[u8],
+        now: Timestamp,
+    ) -> Result<Option<SocketAddr>, Dropped> {
         let mut flows = self.clients.get_mut(&client).ok_or(Dropped::NoFlow)?;
         let (flow, _) = flows.iter_mut().find(|(flow, _)| flow.port == port).ok_or(Dropped::NoFlow)?;
-        flow.pass_to_client(Packet::read(bytes), bytes.len(), now)
+        flow.pass_to_client(Packet::read(bytes), bytes.len(), now).map(|()| flow.entry)
     }
 
     /// Ends expired flows and port quarantines, and returns statistics for each bridge. Call it a few times a second.

@@ -66,7 +66,7 @@ pub use self::{
     jitsi::{Jitsi, Login},
     list_file::ListFile,
     load::{Loaded, MAX_FILE_BYTES, check_without_files},
-    media::{BridgeSource, BridgeSources, MachinesSource, Media},
+    media::{BridgeSource, BridgeSources, MachinesSource, Media, MediaPeers},
     probes::{HttpProbe, ProbeTiming, Probes, TcpProbe},
     process::{AccessLog, Admin, Log, LogFormat, Shutdown, Upgrade},
     relays::{MAX_PASSTHROUGH, Relays, TURN_SERVER},

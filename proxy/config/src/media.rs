@@ -12,7 +12,7 @@ use crate::{
     DnsSource, defaults,
     manual::InExample,
     read::{
-        media::{bridge_name, dns_source, kubernetes_source, machines_address, machines_source, srv_name},
+        media::{bridge_name, dns_source, kubernetes_source, machines_address, machines_source, peers, srv_name},
         shards::{
             MAX_DNS, MAX_KUBERNETES,
             kubernetes::{label_key, selector},
@@ -20,8 +20,8 @@ use crate::{
     },
     setting::{
         kinds::{
-            bind_address, duration, flatten, list, number, required, scalar, section, section_list, sections, text,
-            value,
+            bind_address, duration, flatten, list, number, required, scalar, section, section_list, sections, switch,
+            text, value,
         },
         settings,
     },
@@ -41,6 +41,9 @@ settings! {
         pub listen: SocketAddr = bind_address((Ipv6Addr::UNSPECIFIED, defaults::MEDIA_PORT).into()),
         /// Sources of bridges. `static`, `kubernetes`, `dns` and `machines` take precedence in this order.
         pub bridges: BridgeSources = section(BridgeSources::manual).default_text("required"),
+        /// The routers that share this router's load balancer in Kubernetes. They pass each other the
+        /// [flows that it moves](../media.md#load-balancers-that-move-flows).
+        pub peers: Option<MediaPeers> = switch(MediaPeers::manual).read_with(peers),
         /// Keeps the flows across a restart or an in-place upgrade. An unreadable file is renamed to `NAME.bad`.
         pub state: Option<PathBuf> = scalar()
             .values("file, `off`")
@@ -53,6 +56,19 @@ settings! {
         /// connections to end. The shutdown starts afterwards.
         // The default matches the time that the controller waits for a bridge's conferences to end.
         pub drain: Duration = duration(4 * HOUR, Duration::ZERO..=30 * DAY).default_text("{}; `0` under systemd"),
+    }
+}
+
+settings! {
+    /// The `media.peers` section.
+    #[derive(Clone, Debug, PartialEq, Eq)]
+    pub struct MediaPeers {
+        /// Selects the routers' pods, ready or not, which needs `list` and `watch` on pods.
+        pub selector: String = required(selector).unwrap_or_default().values("label selector").example("app=media"),
+        /// Namespace of the pods.
+        pub namespace: Option<String> = namespace().example("jitsi"),
+        /// UDP port on which every router receives the packets of the others. It must not be public.
+        pub port: u16 = number(defaults::MEDIA_PORT + 1, 1..=u16::MAX).values("port"),
     }
 }
 

@@ -46,6 +46,12 @@ impl Config {
             refusals.push("haproxy: changing this section needs a restart".to_owned());
         }
 
+        if let (Some(old), Some(new)) = (&self.media, &new.media)
+            && old.peers != new.peers
+        {
+            refusals.push("media.peers: changing this section needs a restart".to_owned());
+        }
+
         let fixed = [
             ("listen", listen(self), listen(new)),
             ("tls.listen", tls(self), tls(new)),

@@ -136,6 +136,10 @@ fn media(config: &Config, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         writeln!(f, "  bridges  machines of {groups} from {address}, port {port}; kept at least {held} when missing")?;
     }
 
+    if let Some(peers) = &media.peers {
+        writeln!(f, "  peers    pods with {} get their moved flows on UDP port {}", peers.selector, peers.port)?;
+    }
+
     writeln!(
         f,
         "  drains   on SIGTERM: ready until the last flow has ended, for up to {}",

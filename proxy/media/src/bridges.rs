@@ -12,6 +12,7 @@ use proxy_routing::shards::discovery::DiscoveryEvents;
 use router_core::media::{BridgeName, Bridges};
 use tokio::{sync::mpsc, task::JoinSet, time::Instant};
 
+pub(super) use self::pods::watch_peers;
 use self::{
     known::{Candidates, Known},
     polled::Reporter,
@@ -70,7 +71,9 @@ impl Sources {
         }
         for (index, source) in config.bridges.kubernetes.iter().cloned().enumerate() {
             let (task, Reporter { name, number, events, outbox, .. }) = register("kubernetes", index, None);
-            let start = move || pods::watch(source.clone(), name.clone(), events.clone(), number, outbox.clone());
+            let start = move || {
+                pods::watch(source.clone(), name.clone(), events.clone(), number, outbox.clone(), pods::bridges)
+            };
             tasks.spawn(TASKS.restarting(&task, start));
         }
 

@@ -12,21 +12,27 @@ mod relay;
 mod sockets;
 mod state;
 
-use std::{io, net::UdpSocket, sync::Arc, time::Duration};
+use std::{
+    io,
+    net::{SocketAddr, UdpSocket},
+    sync::Arc,
+    time::Duration,
+};
 
+use common::metrics::as_gauge;
 use proxy_base::{clock::Clock, liveness::TASKS, readiness::Readiness};
 use proxy_config::Media;
 use proxy_routing::{metrics::Metrics, shards::discovery::DiscoveryEvents};
-use router_core::media::Flows;
+use router_core::media::{Flows, Peers};
 use tokio::{
-    sync::watch,
-    task::JoinHandle,
+    sync::{mpsc, watch},
+    task::{JoinHandle, JoinSet},
     time::{MissedTickBehavior, sleep},
 };
 
 pub use self::metrics::{MediaMetrics, refused_packets};
 use self::{
-    bridges::{Sources, source_names},
+    bridges::{Sources, source_names, watch_peers},
     relay::{Relay, Threads},
     state::StateFile,
 };
@@ -131,14 +137,15 @@ impl MediaRouter {
         self.config.send_replace(config.clone());
     }
 
-    /// Waits up to `media.drain` for all flows to end and for `open_relays`, the number of relayed connections, to
-    /// reach 0. Waits at least `delay`, during which load balancers may still send new flows.
+    /// Waits up to `media.drain` for all flows to end, including those that it passes to a peer, and for `open_relays`,
+    /// the number of relayed connections, to reach 0. Waits at least `delay`, during which load balancers may still
+    /// send new flows.
     pub async fn drain(&self, delay: Duration, open_relays: impl Fn() -> usize) {
         let limit = self.config.borrow().drain;
         let open = || self.metrics.view().map_or(0, |view| view.bridges.iter().map(|bridge| bridge.open).sum());
         tracing::info!(flows = open(), relays = open_relays(), ?limit, "draining media, waiting for all flows to end");
 
-        let is_busy = || open() > 0_usize || open_relays() > 0;
+        let is_busy = || open() > 0_usize || self.metrics.moved_flows.get() > 0 || open_relays() > 0;
         let ended = async {
             sleep(delay.max(SWEEP_INTERVAL)).await;
 
@@ -172,11 +179,22 @@ async fn run(
 ) -> io::Result<()> {
     let MediaParts { clock, metrics, discovery_metrics, readiness, discovery_events } = parts;
     let mut config = configured.borrow_and_update().clone();
+    let freebind = port.freebind;
     let public = port.sockets(&config).await?;
 
     let flows = Arc::new(Flows::new(config.bounds));
     let relay = |socket: &UdpSocket| Relay::new(socket.try_clone()?, Arc::clone(&flows), Arc::clone(metrics), *clock);
     let mut relays = public.iter().map(relay).collect::<io::Result<Vec<_>>>()?;
+
+    let peers = Arc::new(Peers::default());
+    let (peer_lists, mut listed_peers) = mpsc::channel(1);
+    let mut peer_discovery = JoinSet::new();
+    if let Some(source) = config.peers.clone() {
+        let sockets = sockets::public(SocketAddr::new(config.listen.ip(), source.port), relays.len(), freebind)
+            .map_err(|error| io::Error::other(format!("cannot bind media.peers.port on this address: {error}")))?;
+        relays.iter_mut().zip(sockets).try_for_each(|(relay, socket)| relay.connect_peers(socket, &peers))?;
+        peer_discovery.spawn(watch_peers(source, Arc::clone(discovery_events), peer_lists));
+    }
 
     let mut file = StateFile::new(config.state.clone(), Arc::clone(metrics));
     let restored = flows.restore(file.read(), clock.now(), |client, port, bridge| {
@@ -201,10 +219,12 @@ async fn run(
         tokio::select! {
             _ = sweep.tick() => {
                 metrics.update(&config, &flows.bridges(), &flows.sweep(clock.now()));
+                metrics.moved_flows.set(as_gauge(peers.sweep(clock.now())));
                 sweeps.send_replace(());
                 file.write_if_due(&flows, clock.now()).await;
             }
             () = sources.changed(&flows, metrics) => sources.apply(&flows, readiness),
+            Some((_, addresses)) = listed_peers.recv() => peers.set(addresses),
             changed = configured.changed() => {
                 if changed.is_err() {
                     break;

@@ -65,6 +65,8 @@ common::metrics! {
         pub(super) drops: Counters<DropReason> = "roompin_media_drops_total" ["reason"],
         /// Failed writes of media.state.
         pub(super) state_failures: IntCounter = "roompin_media_state_failures_total",
+        /// Flows that the load balancer has moved here, and that are passed to the router that opened them.
+        pub(super) moved_flows: IntGauge = "roompin_media_moved_flows",
         /// Maximum number of unconfirmed and open flows.
         max_flows: IntGauge = "roompin_media_max_flows",
     } with {

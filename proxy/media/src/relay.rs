@@ -1,6 +1,8 @@
 //! The threads that relay packets. Each thread owns one public socket and reads the sockets of the flows that started
 //! on it.
 
+mod peers;
+
 use std::{
     collections::HashMap,
     io::{self, PipeReader, PipeWriter},
@@ -18,19 +20,21 @@ use proxy_base::{
     log::LogThrottle,
 };
 use router_core::{
-    media::{Client, Flows},
+    media::{Client, Flows, Peers, Purpose},
     time::Timestamp,
 };
 use rustix::{buffer::spare_capacity, event::epoll};
 
+use self::peers::PeerSocket;
 use super::{
     metrics::{DropReason, MediaMetrics},
     sockets::{self, BATCH_SIZE, Batches, SLOT_SIZE, Slot},
 };
 
-/// Epoll tokens of the public socket and the stop pipe. A flow's token is its port, so these are above the port range.
+/// Epoll tokens of the shared sockets and the stop pipe. A flow's token is its port, so these are above the port range.
 const PUBLIC_TOKEN: u64 = 1 << 16;
-const STOP_TOKEN: u64 = PUBLIC_TOKEN + 1;
+const PEER_TOKEN: u64 = PUBLIC_TOKEN + 1;
+const STOP_TOKEN: u64 = PUBLIC_TOKEN + 2;
 /// Maximum number of packets read from one flow before the next flow is served.
 const MAX_PACKETS_PER_TURN: usize = 16;
 /// Epoll flags for the socket of a flow. It is edge-triggered, because in level-triggered mode epoll would poll the
@@ -108,13 +112,15 @@ impl BridgeSockets {
 /// State of one relay thread.
 pub(super) struct Relay {
     public: UdpSocket,
+    peer_socket: Option<PeerSocket>,
     pub(super) bridge_sockets: BridgeSockets,
     flows: SharedFlows,
+    peers: Arc<Peers>,
     metrics: Arc<MediaMetrics>,
     clock: Clock,
     slots: Vec<Slot>,
     /// For each slot that holds a packet from a bridge: the destination client and the length, or `None` if the packet
-    /// is dropped.
+    /// is dropped or goes to a peer.
     waiting: Vec<Option<(Client, usize)>>,
 }
 
@@ -131,13 +137,22 @@ impl Relay {
 
         Ok(Self {
             public,
+            peer_socket: None,
             bridge_sockets,
             flows,
+            peers: Arc::default(),
             metrics,
             clock,
             slots: vec![[0; SLOT_SIZE]; BATCH_SIZE],
             waiting: Vec::new(),
         })
+    }
+
+    /// Makes the thread exchange moved flows with the other routers.
+    pub(super) fn connect_peers(&mut self, socket: UdpSocket, peers: &Arc<Peers>) -> io::Result<()> {
+        self.bridge_sockets.register(&socket, PEER_TOKEN)?;
+        (self.peer_socket, self.peers) = (Some(PeerSocket::new(socket)), Arc::clone(peers));
+        Ok(())
     }
 
     fn run(mut self, monitor: &Monitor) {
@@ -165,6 +180,7 @@ impl Relay {
                     self.flush(batches);
                     return ControlFlow::Break(());
                 }
+                PEER_TOKEN => self.read_peers(batches, now),
                 token => match u16::try_from(token) {
                     Ok(port) => self.read_bridge(batches, port, now),
                     Err(_) => self.read_clients(batches, now),
@@ -173,9 +189,10 @@ impl Relay {
 
             // When the slots cannot hold another read from a bridge, `read_clients` sends their packets and then reads
             // the public socket. That socket receives the packets of all clients, so it cannot wait for its turn among
-            // thousands of flow sockets.
+            // thousands of flow sockets. Nor can the socket for the peers.
             if self.waiting.len() + MAX_PACKETS_PER_TURN > BATCH_SIZE {
                 self.read_clients(batches, now);
+                self.read_peers(batches, now);
             }
         }
 
@@ -188,13 +205,28 @@ impl Relay {
 
         let mut packets = Vec::new();
         for ((client, len), slot) in batches.receive(&self.public, &mut self.slots).into_iter().zip(&self.slots) {
-            let mut pass = || {
+            let mut pass = || -> Result<(), DropReason> {
                 let client = client.ok_or(DropReason::NoFlow)?;
                 let bytes = untruncated(slot, len)?;
+
+                if let Some(link) = &mut self.peer_socket
+                    && !self.flows.is_open(client)
+                {
+                    if let Some(owner) = self.peers.owner(client) {
+                        link.push(owner, Purpose::ToOwner, client, bytes);
+                        return Ok(());
+                    }
+                    // The packet may as well start a new flow, which must not wait for the peers.
+                    for peer in self.peers.offer(client, now) {
+                        link.push(peer, Purpose::Offer, client, bytes);
+                    }
+                }
+
                 let connect = |port, bridge| self.bridge_sockets.connect(client, port, bridge);
-                Ok((self.flows.from_client(client, bytes, now, connect)?, bytes))
+                packets.push((self.flows.from_client(client, bytes, now, connect)?, bytes));
+                Ok(())
             };
-            packets.extend(pass().map_err(|reason| self.metrics.drops.inc(reason)));
+            pass().unwrap_or_else(|reason| self.metrics.drops.inc(reason));
         }
 
         self.count_lost(batches.send_to_bridges(&mut packets));
@@ -217,14 +249,21 @@ impl Relay {
         for (len, slot) in lengths.into_iter().zip(slots) {
             let passes =
                 untruncated(slot, len).and_then(|bytes| Ok(self.flows.from_bridge(*client, port, bytes, now)?));
-            self.waiting.push(passes.map(|()| (*client, len)).map_err(|reason| self.metrics.drops.inc(reason)).ok());
+            match (passes, &mut self.peer_socket) {
+                (Ok(Some(entry)), Some(link)) => link.push(entry, Purpose::ToClient, *client, &slot[..len]),
+                (Ok(_), _) => {}
+                (Err(reason), _) => self.metrics.drops.inc(reason),
+            }
+            self.waiting.push(matches!(passes, Ok(None)).then_some((*client, len)));
         }
     }
 
     fn flush(&mut self, batches: &mut Batches) {
         let waiting = self.waiting.drain(..).zip(&self.slots);
         let packets: Vec<_> = waiting.filter_map(|(to, slot)| to.map(|(client, len)| (client, &slot[..len]))).collect();
-        self.count_lost(batches.send_to_clients(&self.public, &packets));
+        let lost = batches.send_to_clients(&self.public, &packets);
+        let lost_to_peers = self.peer_socket.as_mut().map_or(0, |link| link.flush(batches));
+        self.count_lost(lost + lost_to_peers);
     }
 
     fn count_lost(&self, lost: u64) {

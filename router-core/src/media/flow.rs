@@ -98,6 +98,9 @@ pub(super) struct Flow {
     /// [`super::Flows::wait_for_clients`].
     #[serde(skip)]
     pub(super) waits_for_client: bool,
+    /// The other router through which the client's last packet came.
+    #[serde(skip)]
+    pub(super) entry: Option<SocketAddr>,
     #[serde(skip)]
     checks: VecDeque<TransactionId>,
     /// Time of the bridge's first check since the client's last packet.
@@ -139,6 +142,7 @@ impl Flow {
             accepted: false,
             source_released: false,
             waits_for_client: false,
+            entry: None,
             checks: VecDeque::new(),
             missed_since: None,
             held: None,
@@ -150,6 +154,18 @@ impl Flow {
 
     pub(super) fn is_pending(&self) -> bool {
         self.answered.is_none()
+    }
+
+    /// Returns whether the flow is open, and a packet from its client's address continues it. A load balancer that
+    /// translates addresses can give the same address to a new client of another router, whose packets must not match.
+    pub(super) fn owns(&self, packet: Packet<'_>) -> bool {
+        !self.is_pending()
+            && match packet {
+                Packet::Request { to, .. } => to == self.ufrag,
+                Packet::Response { id, .. } => self.checks.contains(&id),
+                Packet::Handshake => false,
+                Packet::Media => true,
+            }
     }
 
     fn may_forward(&self, packet: Packet<'_>, now: Timestamp) -> bool {

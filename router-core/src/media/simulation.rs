@@ -49,7 +49,8 @@ fn run(seed: u64) {
             let _ = up(from, &request(0, &format!("first+forged{ms}:c")));
         }
         for participant in &mut participants {
-            let down = |(port, _): Socket, bytes: &[u8]| flows.from_bridge(participant.client, port, bytes, now);
+            let down =
+                |(port, _): Socket, bytes: &[u8]| flows.from_bridge(participant.client, port, bytes, now).map(drop);
             if let Some(socket) = participant.open_socket {
                 assert_eq!(
                     (up(participant.client, MEDIA), down(socket, MEDIA)),

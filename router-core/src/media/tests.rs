@@ -59,7 +59,7 @@ fn flow_opens_only_50_ms_after_response_to_check() {
     let flows = flows(100, 100);
     let (first_request, hello) = (request(1, "first+x:c"), [22; 44]);
     let port = flows.send_from_client(A, &first_request, 0).unwrap();
-    let down = |bytes: &[u8], ms| flows.from_bridge(client(A), port, bytes, Timestamp(ms));
+    let down = |bytes: &[u8], ms| flows.from_bridge(client(A), port, bytes, Timestamp(ms)).map(drop);
     assert_eq!((first_request.len(), down(&request(2, "c:first+x"), 0)), (44, Ok(())));
     assert_eq!([(); 3].map(|()| down(&hello, 0)), [Ok(()); 3]);
     assert_eq!(down(&hello, 0), Err(Dropped::Amplification));
@@ -73,6 +73,18 @@ fn flow_opens_only_50_ms_after_response_to_check() {
         flows.sweep_first_bridge(1050).traffic,
         [Traffic { packets: 6, bytes: 248 }, Traffic { packets: 5, bytes: 276 }]
     );
+}
+
+#[test]
+fn offer_of_another_client_with_the_same_address_is_refused() {
+    let flows = flows(100, 100);
+    flows.send_from_client(A, &request(0, "first+x:c"), 0).unwrap();
+    assert!(!flows.owns(client(A), MEDIA), "a pending flow owns nothing");
+
+    flows.open(A, "first+x:c", 0);
+    let owns = |packet: Vec<u8>| flows.owns(client(A), &packet);
+    assert_eq!([request(1, "first+x:c"), success(0), MEDIA.into()].map(owns), [true; 3]);
+    assert_eq!([request(1, "first+y:d"), success(1), vec![22; 44]].map(owns), [false; 3]);
 }
 
 #[test]
@@ -162,7 +174,7 @@ fn amplification_credit_covers_check_retransmissions_after_restart() {
     assert_eq!(flows.sweep_first_bridge(50_000).asking, 1);
     let flows = restarted(&flows, 50_000);
     let check = padded(&request(2, "c:first+x"), 128);
-    assert_eq!([(); 7].map(|()| flows.from_bridge(client(A), port, &check, Timestamp(50_000))), [Ok(()); 7]);
+    assert_eq!([(); 7].map(|()| flows.from_bridge(client(A), port, &check, Timestamp(50_000))), [Ok(None); 7]);
     flows.send_from_client(A, &success(2), 59_999).unwrap();
     assert_eq!(flows.sweep_first_bridge(60_000).open, 1);
 }
@@ -247,6 +259,6 @@ fn state_file_of_the_first_release_with_media_is_restored() {
     let (flows, now) = (flows(100, 100), Timestamp(1_798_252_386_000));
     assert_eq!(flows.restore(serde_json::from_str(file).unwrap(), now, |_, port, _| Ok(port)), 1);
     let client = Client { via: [127, 0, 0, 1].into(), ..client("127.0.0.1:31007") };
-    assert_eq!(flows.from_bridge(client, 52_338, MEDIA, now), Ok(()));
+    assert_eq!(flows.from_bridge(client, 52_338, MEDIA, now), Ok(None));
     assert_eq!(flows.from_client(client, MEDIA, now, |port, _| Ok(port)), Ok(52_338));
 }

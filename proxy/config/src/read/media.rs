@@ -9,17 +9,21 @@ use super::{
     systemd::{systemd_default, systemd_dir},
 };
 use crate::{
-    BridgeSource, BridgeSources, Config, DnsRecord, DnsSource, MachinesSource, Media, Peer, loops_back_to,
+    BridgeSource, BridgeSources, Config, DnsRecord, DnsSource, MachinesSource, Media, MediaPeers, Peer, loops_back_to,
     media::{BridgeLookup, StaticBridge},
     node::Value,
     report::clip,
-    section::{Field, Section},
+    section::{Field, Section, Switch},
 };
 
 pub(super) fn read(mut s: Section<'_>, config: &Config) -> Media {
     let mut media = Media::read_fields(&mut s);
     if media.listen.port() == 0 {
         s.error("listen", "requires a port other than 0, because bridges advertise it to their clients");
+    }
+
+    if media.peers.as_ref().is_some_and(|peers| peers.port == media.listen.port()) {
+        s.error("peers", "needs a port other than that of media.listen");
     }
 
     let mut bridges = s.section("bridges");
@@ -76,6 +80,11 @@ fn static_bridges(bridges: &mut Section<'_>, listen: SocketAddr) -> Bridges {
         }
     }
     fixed
+}
+
+pub(crate) fn peers(media: &mut Section<'_>, name: &'static str) -> Option<MediaPeers> {
+    let Switch::On(mut s) = media.switch(name) else { return None };
+    Some(MediaPeers::read_fields(&mut s))
 }
 
 pub(crate) fn bridge_name(field: &Field<'_>) -> Result<BridgeName, String> {

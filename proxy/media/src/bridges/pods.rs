@@ -1,11 +1,12 @@
-//! Discovery of bridges in Kubernetes, from pods with a label that holds the bridge's name.
+//! Discovery in Kubernetes: of bridges, from pods with a label that holds the bridge's name, and of the other routers.
 
 use std::{net::SocketAddr, sync::Arc};
 
 use futures_util::StreamExt;
-use k8s_openapi::api::core::v1::Pod;
+use k8s_openapi::api::core::v1::{Pod, PodStatus};
 use kube::{Api, ResourceExt, runtime::reflector};
-use proxy_config::{BridgeSource, defaults};
+use proxy_base::liveness::TASKS;
+use proxy_config::{BridgeSource, MediaPeers, defaults};
 use proxy_routing::shards::discovery::{
     DiscoveryError, DiscoveryEvent, DiscoveryEvents, ProblemLog,
     kube_api::{self, WatchUpdate},
@@ -18,14 +19,15 @@ use tokio::{
 
 use super::known::Candidates;
 
-/// Sends the complete bridge list, tagged with `number`, whenever a pod changes. While the API server is unreachable,
-/// the last list stays in effect.
-pub(super) async fn watch(
+/// Sends the complete list that `read` finds in the pods, tagged with `number`, whenever a pod changes. While the API
+/// server is unreachable, the last list stays in effect.
+pub(super) async fn watch<T>(
     source: BridgeSource,
     name: Arc<str>,
     events: DiscoveryEvents,
     number: usize,
-    outbox: mpsc::Sender<(usize, Candidates)>,
+    outbox: mpsc::Sender<(usize, Vec<T>)>,
+    read: impl Fn(Vec<Arc<Pod>>, &BridgeSource) -> (Vec<T>, Vec<String>),
 ) {
     let mut log = ProblemLog::default();
     let failed = |log: &mut ProblemLog, error: DiscoveryError| {
@@ -64,10 +66,10 @@ pub(super) async fn watch(
             if let Err(error) = result {
                 failed(&mut log, error);
             } else if kube_api::is_synced(&pods) {
-                let (bridges, problems) = bridges(pods.state(), &source.name_label);
+                let (found, problems) = read(pods.state(), &source);
                 log.report(problems, &name);
-                events(DiscoveryEvent::Answered { source: Arc::clone(&name), shards: bridges.len() });
-                let _ = outbox.send((number, bridges.into_iter().collect())).await;
+                events(DiscoveryEvent::Answered { source: Arc::clone(&name), shards: found.len() });
+                let _ = outbox.send((number, found)).await;
             }
         }
 
@@ -77,7 +79,8 @@ pub(super) async fn watch(
 
 /// Returns the bridges and any problems with individual pods. If two pods have the same bridge name, the older one
 /// keeps the name and its flows.
-fn bridges(mut pods: Vec<Arc<Pod>>, label: &str) -> (Bridges, Vec<String>) {
+pub(super) fn bridges(mut pods: Vec<Arc<Pod>>, source: &BridgeSource) -> (Candidates, Vec<String>) {
+    let label = &source.name_label;
     pods.sort_by_key(|pod| (pod.creation_timestamp(), pod.name_any()));
 
     let mut bridges = Bridges::new();
@@ -93,14 +96,35 @@ fn bridges(mut pods: Vec<Arc<Pod>>, label: &str) -> (Bridges, Vec<String>) {
         }
     }
 
-    (bridges, problems)
+    (bridges.into_iter().collect(), problems)
+}
+
+/// Sends the addresses of all routers, including terminating ones, whenever a pod changes.
+pub(crate) async fn watch_peers(
+    peers: MediaPeers,
+    events: DiscoveryEvents,
+    outbox: mpsc::Sender<(usize, Vec<SocketAddr>)>,
+) {
+    let MediaPeers { selector, namespace, port } = peers;
+    let source = BridgeSource { namespace, selector, ..BridgeSource::default() };
+    let read = move |pods: Vec<Arc<Pod>>, _: &BridgeSource| {
+        let ips = pods.iter().filter_map(|pod| live_status(pod)?.pod_ips.as_ref()).flatten();
+        (ips.filter_map(|ip| Some(SocketAddr::new(ip.ip.parse().ok()?, port))).collect(), Vec::new())
+    };
+
+    let start = move || watch(source.clone(), "media.peers".into(), events.clone(), 0, outbox.clone(), read);
+    TASKS.restarting("discovery media.peers", start).await;
+}
+
+/// Returns the status of a pod whose address cannot belong to another pod yet.
+fn live_status(pod: &Pod) -> Option<&PodStatus> {
+    pod.status.as_ref().filter(|status| !matches!(status.phase.as_deref(), Some("Succeeded" | "Failed")))
 }
 
 /// Returns the pod's media address. Readiness and deletion are ignored, because a draining bridge is unready and
 /// terminating but still has conferences.
 fn address(pod: &Pod) -> Option<SocketAddr> {
-    let status =
-        pod.status.as_ref().filter(|status| !matches!(status.phase.as_deref(), Some("Succeeded" | "Failed")))?;
+    let status = live_status(pod)?;
     let mut ports = pod.spec.as_ref()?.containers.iter().flat_map(|container| container.ports.iter().flatten());
     let port = ports.find(|port| port.protocol.as_deref() == Some("UDP"));
     let port = port.map_or(Ok(defaults::MEDIA_PORT), |port| port.container_port.try_into());

@@ -1,9 +1,9 @@
-//! Tests that edge-triggered polling leaves no packet in a flow's socket. They run the relay one round at a time.
+//! Tests of edge-triggered polling and of moved flows. They run the relay one round at a time.
 
 use std::{ops::Range, time::Duration};
 
 use proxy_routing::fixtures::NOW;
-use router_core::media::Bounds;
+use router_core::media::{Bounds, Envelope};
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use testkit::stub::ice::{Peer, request, success};
 
@@ -25,7 +25,11 @@ struct Call {
 
 impl Fixture {
     fn new() -> Self {
-        let public = sockets::public(([127, 0, 0, 1], 0).into(), 1, false).unwrap().remove(0);
+        Self::at([127, 0, 0, 1])
+    }
+
+    fn at(ip: [u8; 4]) -> Self {
+        let public = sockets::public((ip, 0).into(), 1, false).unwrap().remove(0);
         let bridge = Peer::bind("127.0.0.1:0").unwrap();
         let flows = Arc::new(Flows::new(Bounds { flows: 100, asking_per_source: 100 }));
         flows.set_bridges([("first".to_owned().try_into().unwrap(), bridge.address)].into());
@@ -36,10 +40,29 @@ impl Fixture {
         Self { relay: Relay::new(public, flows, metrics, clock).unwrap(), batches, bridge }
     }
 
+    fn address(&self) -> SocketAddr {
+        self.relay.public.local_addr().unwrap()
+    }
+
+    /// Returns two routers that are each other's peers, and the addresses of their sockets for peers.
+    fn pair() -> ([Self; 2], [SocketAddr; 2]) {
+        let mut routers = [2, 3].map(|host| Self::at([127, 0, 0, host]));
+        let addresses = routers.each_mut().map(|router| {
+            let socket = sockets::public((router.address().ip(), 0).into(), 1, false).unwrap().remove(0);
+            let address = socket.local_addr().unwrap();
+            router.relay.connect_peers(socket, &Arc::default()).unwrap();
+            address
+        });
+        for router in &routers {
+            router.relay.peers.set(addresses);
+        }
+        (routers, addresses)
+    }
+
     /// Opens a flow without running the relay, as restoring a flow does.
     fn call(&mut self) -> Call {
         let peer = Peer::bind("127.0.0.1:0").unwrap();
-        let client = Client { address: peer.address, via: peer.address.ip() };
+        let client = Client { address: peer.address, via: self.address().ip() };
         let Relay { flows, bridge_sockets, .. } = &mut self.relay;
         let mut send = |packet: &[u8]| {
             flows.from_client(client, packet, NOW, |port, bridge| bridge_sockets.connect(client, port, bridge)).unwrap()
@@ -97,6 +120,49 @@ fn is_ready(socket: &UdpSocket, flags: PollFlags, timeout: &Timespec) -> bool {
     let mut polled = [PollFd::new(socket, flags)];
     poll(&mut polled, Some(timeout)).unwrap();
     polled[0].revents().contains(flags)
+}
+
+#[test]
+fn moved_flow_keeps_its_source_port_and_loses_no_packet() {
+    let ([mut owner, mut entry], _) = Fixture::pair();
+    let call = owner.call();
+    let source = call.socket.local_addr().unwrap();
+
+    // Only the first packet is an offer. The owner would refuse the second as an offer, because it is a handshake.
+    for packet in [[0x80, 1], [22, 2]] {
+        call.client.socket.send_to(&packet, entry.address()).unwrap();
+        entry.round();
+        owner.round();
+        assert_eq!(owner.bridge.receive().unwrap(), (packet.to_vec(), source));
+
+        owner.send_from_bridge(&call, 0..1);
+        owner.round();
+        while !is_ready(&call.client.socket, PollFlags::IN, &Timespec::default()) {
+            entry.round();
+        }
+        assert_eq!(call.client.receive().unwrap(), (vec![0x80, 0], entry.address()));
+    }
+
+    // The load balancer moves the flow back.
+    call.client.socket.send_to(&[0x80, 3], owner.address()).unwrap();
+    owner.round();
+    owner.send_from_bridge(&call, 0..1);
+    owner.round();
+    assert_eq!(call.client.receive().unwrap().1, owner.address());
+}
+
+#[test]
+fn only_a_peer_can_send_to_a_client() {
+    let ([mut router, _], [address, _]) = Fixture::pair();
+    let [client, sender] = [(); 2].map(|()| Peer::bind("127.0.0.1:0").unwrap());
+
+    for packet in [[1], [2]] {
+        let envelope = Envelope { purpose: Purpose::ToClient, client: client.address, packet: &packet };
+        sender.socket.send_to(&envelope.to_bytes(), address).unwrap();
+        router.round();
+        router.relay.peers.set([sender.address]);
+    }
+    assert_eq!(client.receive().unwrap().0, [2]);
 }
 
 #[test]

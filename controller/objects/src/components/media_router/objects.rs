@@ -14,7 +14,7 @@ use crate::{
     },
     model::{Component, JitsiModel},
     resources::{
-        labels::Target,
+        labels::{Target, jitsi_pods},
         object::Object,
         pod,
         service::service_port,
@@ -59,6 +59,11 @@ fn config(model: &JitsiModel) -> Value {
         "log": { "format": "json" },
     });
 
+    // Behind a node port, a client's address depends on the node that it enters through, so no peer would recognise it.
+    if !model.sample.media.node_port {
+        let labels: Vec<_> = jitsi_pods(model, MEDIA).iter().map(|(key, value)| format!("{key}={value}")).collect();
+        config["media"]["peers"] = json!({ "namespace": model.namespace, "selector": labels.join(",") });
+    }
     if model.sample.turn_server.is_some() {
         sidecar::configure_router(&mut config);
     }
@@ -68,8 +73,9 @@ fn config(model: &JitsiModel) -> Value {
 fn service(model: &JitsiModel) -> Object {
     let media = &model.sample.media;
     let annotations = Some(media.balancer.annotations.clone()).filter(|all| !all.is_empty());
-    // The traffic policy `Local` suits a load balancer, which sends traffic only to nodes with a router. A node port
-    // needs `Cluster`, because clients may connect to any node.
+    // With the traffic policy `Local`, a load balancer leaves a node when its router terminates, and the routers see
+    // the clients' addresses, by which they pass on moved flows. A node port needs `Cluster`, because clients may
+    // connect to any node.
     let (kind, traffic) = if media.node_port { ("NodePort", "Cluster") } else { ("LoadBalancer", "Local") };
     let node_port = media.node_port.then_some(media.port);
 
