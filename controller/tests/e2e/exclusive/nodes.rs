@@ -112,10 +112,10 @@ async fn filling_disk_ends_the_recording_and_evicts_nothing() {
     exec(&site, "bucket", "touch /tmp/open").await;
     let call = Call::start(&site).await;
 
-    // The kubelet evicts at 300 MiB of free space, so the recording must end in half a minute, at 556 MiB.
+    // The kubelet evicts at 300 MiB of free space, so the recording must end in half a minute, at 364 MiB.
     let _restore = RestoreDisk;
     let fill = "cd /var/lib/kubelet; mount -o remount,size=2000m .; \
-        fallocate -l $(($(df -m --output=avail . | tail -n 1) - 600))M filler";
+        fallocate -l $(($(df -m --output=avail . | tail -n 1) - 410))M filler";
     site.run(&format!("deploy/e2e/cluster/on node-2 sh -ec '{fill}'")).await;
     exec(&site, name(&recorder), "curl -s localhost:2222/start/growing").await;
 

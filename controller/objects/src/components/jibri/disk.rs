@@ -10,10 +10,14 @@ use crate::{
     resources::disk::{FOR_RECORDING, RESOURCE, request_by_default},
 };
 
+/// Returns whether the settings name a volume for the recordings.
+pub(super) fn has_volume(pod: &PodModel) -> bool {
+    pod.mounts.iter().any(|mount| ["/storage", "/storage/recordings"].contains(&&*mount.mount_path))
+}
+
 /// Requests disk space, unless the settings already name some, or a volume for the recordings.
 pub(super) fn with_default_request(mut pod: PodModel) -> PodModel {
-    let has_volume = pod.mounts.iter().any(|mount| ["/storage", "/storage/recordings"].contains(&&*mount.mount_path));
-    if !has_volume {
+    if !has_volume(&pod) {
         request_by_default(&mut pod.resources, FOR_RECORDING);
     }
     pod

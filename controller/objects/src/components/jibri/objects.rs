@@ -200,6 +200,10 @@ pub(super) fn template(shard: &WiredShard<'_>, kind: GroupKind) -> Option<PodTem
     // Chrome keeps its profile and its cache in /tmp.
     let mut volumes = pod::official_volumes_with_tmpfs("256Mi");
     volumes.push(pod::empty_dir("recordings", "/storage", None, false));
+    if kind == GroupKind::Jibri && !disk::has_volume(&recorders.pod) {
+        // With a file in this volume, `supervise.sh` makes the kubelet delete unused images in time.
+        volumes.push(pod::empty_dir("roompin-ballast", "/ballast", None, false));
+    }
     // Chrome stores video frames in shared memory, and the image does not start with less than 2 GiB.
     volumes.push(pod::empty_dir("shm", "/dev/shm", Some("2Gi"), true));
     volumes.push(pod::file("settings", &config_map_name, "custom-jibri.conf", "/config/custom-jibri.conf", None));

@@ -272,6 +272,40 @@ fn recording_ends_before_its_disk_space() {
 
 // Uses real processes.
 #[test]
+fn recording_ends_only_after_the_kubelet_has_deleted_its_images() {
+    // A step is 10 s. Every 5 minutes, the kubelet deletes its images if it counts 85 % of use. It evicts below 15 % of
+    // free space. The recording starts after `idle` steps, and writes 800 MiB at 8 Mbit/s.
+    let node = r#"state=$HERE; ballast=$HERE/ballast; written=0; step=0
+        available() { echo $((start - written - $(stat -c %s $ballast 2>/dev/null || echo 0) / 1048576)); }
+        df() { case $2 in *target) echo $disk $(available) /storage ;; *) echo $disk $(available) ;; esac; }
+        du() { echo $written; }; findmnt() { echo kubernetes.io~empty-dir; }; fallocate() { truncate -s $2 $3; }
+        own() { echo ended >$HERE/outcome; exit; }
+        while [ $written -lt 800 ]; do
+            step=$((step + 1))
+            [ $step -le $idle ] || { written=$((written + 10)); echo /storage/a >$state/directory; }
+            [ $(available) -ge $((disk * 15 / 100)) ] || { echo evicted >$HERE/outcome; exit; }
+            if [ $((step % 30)) = 0 ] && [ $((100 - $(available) * 100 / disk)) -ge 85 ]; then
+                start=$((start + images)); images=0
+            fi
+            protect_recording
+            [ $((start - $(available))) -le ${ROOMPIN_DISK_LIMIT:-9999} ] || { echo evicted >$HERE/outcome; exit; }
+        done
+        echo complete >$HERE/outcome"#;
+
+    for (case, settings, outcome) in [
+        ("a spare on a node with 16 %", "disk=20000 start=3200 images=5000 idle=30", "complete"),
+        ("a new recorder on a node with 17 %", "disk=30000 start=5100 images=5000 idle=0", "complete"),
+        ("a node without unused images", "disk=20000 start=3500 images=0 idle=30", "ended"),
+        ("a small limit", "disk=20000 start=4100 images=0 idle=90 ROOMPIN_DISK_LIMIT=600", "ended"),
+    ] {
+        let shell = Shell::new("");
+        shell.run(&format!("{}\n{settings}\n{node}", supervisor_functions()), &[]);
+        assert_eq!(shell.lines("outcome"), [outcome], "{case}");
+    }
+}
+
+// Uses real processes.
+#[test]
 fn eviction_threshold_can_have_a_percent_sign() {
     let fakes = "df() { echo 100000 19000 /storage; }; du() { echo 1; }; findmnt() { echo kubernetes.io~empty-dir; }";
     let script = format!("{}\n{fakes}\nis_disk_short x", supervisor_functions());
