@@ -191,6 +191,25 @@ async fn participants_leave_a_bridge_that_karpenter_has_deleted_early() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn evicted_router_is_stopped_at_the_deadline_of_its_node() {
+    let kit = TestController::with(ControlPlane::shared(), 3, Default::default()).await.with_leader().await;
+    let jvb = json!({"exposure": "router", "advertiseIPs": ["203.0.113.7"]});
+    kit.create_jitsi(json!({"jvb": jvb, "nodeDrainDeadline": "5m"})).await;
+    kit.wait_ready(1).await;
+    kit.nodes().stops_after("media", 120 * MINUTE);
+
+    let router = pods(&kit, "media").await.remove(0);
+    let grace = async || kit.pods().get_opt(&router.name_any()).await.unwrap()?.metadata.deletion_grace_period_seconds;
+    cordon(&kit, &node(&router)).await;
+    kit.pods().delete(&router.name_any(), &DeleteParams::default()).await.unwrap();
+
+    tokio::time::sleep(4 * MINUTE).await;
+    assert_eq!(grace().await, Some(4 * 3600 + 15));
+    tokio::time::sleep(MINUTE).await;
+    kit.eventually("the router is stopped", async || grace().await <= Some(1)).await;
+}
+
+#[tokio::test(start_paused = true)]
 async fn drain_of_the_only_node_leaves_the_site_running() {
     let kit = TestController::with(ControlPlane::shared(), 1, Default::default()).await.with_leader().await;
     kit.create_jitsi(json!({})).await;

@@ -3,6 +3,7 @@
 
 use controller_api::ExposureType;
 use controller_objects::build::{self, Component, JitsiInput, JitsiObjects, JitsiSecrets, Object};
+use controller_plan::elapsed;
 use k8s_openapi::api::{apps::v1::StatefulSet, core::v1::Service};
 use kube::api::ObjectMeta;
 
@@ -108,7 +109,7 @@ impl JitsiObservation {
     }
 
     /// Removes Karpenter's `do-not-disrupt` annotation from the media routers on nodes that are being removed, so that
-    /// Karpenter can evict them. An evicted router forwards its calls until they end.
+    /// Karpenter can evict them. An evicted router forwards its calls until they end, or until `nodeDrainDeadline`.
     pub(super) fn release_routers(&self) -> Step {
         if !self.has_routers() {
             return Step::default();
@@ -116,7 +117,13 @@ impl JitsiObservation {
 
         Step::sequence(self.pods_of(Component::Media).iter().filter_map(|pod| {
             let node = PodView(pod).node_name().and_then(|name| self.nodes.get(name));
-            disruption::allow(pod, node.is_some_and(|node| node.cordoned))
+            let cordoned_for = node.and_then(|node| node.cordoned_since).map(|since| elapsed(since, self.now));
+            let is_overdue = self.model.sample.node_drain_deadline.is_some_and(|limit| cordoned_for >= Some(limit));
+
+            if is_overdue && pod.metadata.deletion_grace_period_seconds > Some(1) {
+                return Some(apply::delete_pod(pod).within(1));
+            }
+            disruption::allow(pod, cordoned_for.is_some())
         }))
     }
 }
