@@ -21,7 +21,7 @@ spec:
           config:
             jitsi: {domain: meet.example.org}
   syncPolicy:
-    # Without `prune`, because pruning a Jitsi or its CRD would end all meetings.
+    # Without `prune`, because pruning a Jitsi would end all its meetings.
     automated: {selfHeal: true}
     # The controller's CRDs are large, and client-side apply would copy each into an annotation.
     syncOptions: [ServerSideApply=true]
