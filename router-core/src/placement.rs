@@ -102,7 +102,29 @@ pub fn place(
 ) -> Option<ShardId> {
     // The load bounds of equally preferred shards add up to more than their total load. One of the most
     // preferred shards is therefore always below its bound, and the other shards need not be considered.
-    let group = most_preferred(shards, avoid, preference);
+    best_below_bound(key, most_preferred(shards, avoid, preference), load)
+}
+
+/// Like [`place`], for a room that an evacuation has moved. Among equally preferred shards, it avoids those that await
+/// their replacement, so that it moves only once.
+///
+/// New rooms and those of a failed shard use all shards, because the few that a rollout has replaced so far could not
+/// carry them. In contrast, each evacuated shard already has its replacement.
+pub(crate) fn place_evacuated(
+    key: RoomKey,
+    shards: &ShardSet,
+    load: impl Fn(ShardId) -> u32,
+    avoid: &[ShardId],
+    preference: Option<&Preference>,
+) -> Option<ShardId> {
+    let mut group = most_preferred(shards, avoid, preference);
+    if group.iter().any(|shard| !shard.labels.awaits_replacement && shard.can_start_meetings()) {
+        group.retain(|shard| !shard.labels.awaits_replacement);
+    }
+    best_below_bound(key, group, load)
+}
+
+fn best_below_bound(key: RoomKey, group: Vec<&Shard>, load: impl Fn(ShardId) -> u32) -> Option<ShardId> {
     let loads: Vec<_> = group.iter().map(|shard| load(shard.id)).collect();
     let weights: u128 = group.iter().map(|shard| u128::from(shard.weight)).sum();
     let total: u128 = loads.iter().copied().map(u128::from).sum();

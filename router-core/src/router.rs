@@ -377,7 +377,9 @@ impl Router {
     ) -> Option<ShardId> {
         match self.peek(key, now) {
             Route::Pinned(shard) | Route::Awaited(shard) => Some(shard),
-            Route::Unknown => self.place(key, &self.set.load(), &[], preference().as_ref()),
+            Route::Unknown => {
+                self.place_after(self.previous_pin_of(key, now), key, &self.set.load(), &[], preference().as_ref())
+            }
             Route::Lost(_) => self.place(key, self.set.load().for_failover(), &[], preference().as_ref()),
         }
     }

@@ -15,7 +15,7 @@ use crate::{
 fn shards(list: &[(&str, &str, &str)]) -> Arc<ShardSet> {
     let spec = |(text, release, region): &(&str, &str, &str)| ShardSpec {
         state: if text.starts_with('-') { ShardState::Draining } else { ShardState::Ready },
-        labels: Labels { release: label(release), region: label(region) },
+        labels: Labels { release: label(release), region: label(region), ..Labels::default() },
         ..ShardSpec::new(name(text.trim_start_matches('-')), ([127, 0, 0, 1], 80).into())
     };
     let mut registry = Registry::new(RegistrySettings { counts: [None; 3], ..RegistrySettings::default() });

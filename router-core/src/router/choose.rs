@@ -54,7 +54,8 @@ impl Router {
 
         let has_lost_shard = matches!(existing, Some((_, _, Some(_))));
         let candidates = if has_lost_shard { set.for_failover() } else { &set };
-        let shard = self.place(key, candidates, &[], preference).and_then(|id| set.name(id)).ok_or(Refusal::NoShard)?;
+        let shard = self.place_after(self.previous_pin_of(key, now), key, candidates, &[], preference);
+        let shard = shard.and_then(|id| set.name(id)).ok_or(Refusal::NoShard)?;
         let full = || self.table.len() >= self.max_pins.load(Relaxed);
         if existing.is_none() && full() && !self.reclaim(now) && full() {
             return Err(Refusal::TableFull);

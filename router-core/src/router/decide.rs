@@ -5,9 +5,11 @@ use std::sync::atomic::Ordering::Relaxed;
 use super::{Availability, Decision, PinEffect, Refusal, Router, Slot, outcome::PreviousPin};
 use crate::{
     pin::DeciderId,
+    placement,
     preference::Preference,
     room::RoomKey,
     shard::ShardId,
+    shard_set::{Shard, ShardSet},
     table::{
         Ended,
         entry::{Full, LockedSlot},
@@ -79,10 +81,10 @@ impl Router {
         let mut entry = self.table.lock_slot(key);
         // Load the shards under the lock, so that a later decision about a room never uses an older snapshot.
         let set = self.set.load();
-        let choose = || self.place(key, &set, avoid, preference).ok_or(Refusal::NoShard);
+        let choose = |previous| self.place_after(previous, key, &set, avoid, preference).ok_or(Refusal::NoShard);
 
         let Some(slot) = entry.slot() else {
-            let shard = choose()?;
+            let shard = choose(PreviousPin::None)?;
             self.put(&mut entry, shard, now).map_err(|Full| Refusal::TableFull)?;
             return Ok(Decision { shard, outcome: PinEffect::Made });
         };
@@ -90,7 +92,7 @@ impl Router {
         let current = slot.shard();
         if slot.is_inactive(now, self.ttl()) {
             let previous = self.previous_pin(slot, now);
-            let shard = choose()?;
+            let shard = choose(previous)?;
             self.put(&mut entry, shard, now).map_err(|Full| Refusal::TableFull)?;
             return Ok(Decision { shard, outcome: PinEffect::of(previous, shard) });
         }
@@ -112,6 +114,27 @@ impl Router {
                 Ok(Decision { shard, outcome: PinEffect::Moved { from: current } })
             }
         }
+    }
+
+    /// Places a room. It has been evacuated if its `previous` pin was ended on a shard that is out of service.
+    pub(super) fn place_after(
+        &self,
+        previous: PreviousPin,
+        key: RoomKey,
+        set: &ShardSet,
+        avoid: &[ShardId],
+        preference: Option<&Preference>,
+    ) -> Option<ShardId> {
+        match previous {
+            PreviousPin::Ended(from) if set.get(from).is_none_or(Shard::is_withdrawn) => {
+                placement::place_evacuated(key, set, self.loads_without(key), avoid, preference)
+            }
+            _ => self.place(key, set, avoid, preference),
+        }
+    }
+
+    pub(super) fn previous_pin_of(&self, key: RoomKey, now: Timestamp) -> PreviousPin {
+        self.table.read(key, |slot| self.previous_pin(slot, now)).unwrap_or(PreviousPin::None)
     }
 
     pub(super) fn previous_pin(&self, slot: &Slot, now: Timestamp) -> PreviousPin {

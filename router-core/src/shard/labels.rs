@@ -68,4 +68,6 @@ pub struct Labels {
     pub release: Option<Label>,
     /// The region in which the shard runs.
     pub region: Option<Label>,
+    /// Whether the controller will replace the shard, so that a room that moves there may have to move again.
+    pub awaits_replacement: bool,
 }

@@ -98,7 +98,7 @@ impl Plan {
 
     /// Returns a shard's release and region, which are assigned round-robin.
     pub(crate) fn labels(&self, shard: usize) -> Labels {
-        let labels = Labels { release: label("r", shard), region: label("z", shard / 2) };
+        let labels = Labels { release: label("r", shard), region: label("z", shard / 2), ..Labels::default() };
         if self.has_preferences() { labels } else { Labels::default() }
     }
 }

@@ -67,7 +67,7 @@ pub(crate) fn alpn_protocol(field: &Field<'_>) -> Result<String, String> {
 
 pub(crate) fn labels(s: &mut Section<'_>) -> Labels {
     let SourceLabels { release, region } = SourceLabels::read_fields(s);
-    Labels { release, region }
+    Labels { release, region, ..Labels::default() }
 }
 
 /// Reads the section `tls` of `shards` or of a route.
@@ -98,7 +98,7 @@ fn fixed_shard(mut s: Section<'_>, names: &mut Names) -> Option<(ShardSpec, Vec<
         _ => {}
     }
 
-    let labels = Labels { release, region };
+    let labels = Labels { release, region, ..Labels::default() };
     let mut shard = ShardSpec { name: name?, addresses: Vec::new(), weight, state, agent_port, labels };
     let mut hosts = Vec::new();
     for address in addresses.or(address.map(|address| vec![address]))? {

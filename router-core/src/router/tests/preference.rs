@@ -7,7 +7,7 @@ use crate::{shard::Labels, testing::label};
 pub(super) fn fixture() -> Fixture {
     let fixture = Fixture::new(&["a1", "a2", "b1", "b2"]);
     let spec = |text: &str| ShardSpec {
-        labels: Labels { release: label(&text[..1]), region: None },
+        labels: Labels { release: label(&text[..1]), ..Labels::default() },
         ..ShardSpec::new(name(text), ([127, 0, 0, 1], 80).into())
     };
     fixture.list_all(["a1", "a2", "b1", "b2"].map(spec).into());
@@ -92,4 +92,37 @@ fn failed_shards_are_avoided_within_the_release_first() {
     let second = again(&[first]);
     assert!(second != first && release_of(&fixture, second) == "b");
     assert_eq!(release_of(&fixture, again(&[first, second])), "a");
+}
+
+#[test]
+fn only_evacuated_rooms_avoid_shards_that_await_their_replacement() {
+    let fixture = Fixture::new(&["a", "b", "new"]);
+    let spec = |text: &str| ShardSpec {
+        labels: Labels { awaits_replacement: text != "new", ..Labels::default() },
+        ..ShardSpec::new(name(text), ([127, 0, 0, 1], 80).into())
+    };
+    fixture.list_all(["a", "b", "new"].map(spec).into());
+    (0..60).for_each(|n| _ = fixture.router.pin(key(n), &name("a"), fixture.now).unwrap());
+    fixture.operator(fixture.id("a"), ShardState::Draining);
+    (0..40).for_each(|n| _ = fixture.router.end(key(n), fixture.now).unwrap());
+
+    // A page, a replica's proposal and a single replica's decision must agree.
+    let destinations = |rooms: std::ops::Range<u64>| {
+        let destination = |n| {
+            let page = fixture.router.preview(key(n), fixture.now, || None);
+            let proposed = fixture.router.choose(key(n), fixture.now, None).unwrap().shard.to_string();
+            assert_eq!([page, Some(decide(&fixture, n, None).shard)], [Some(fixture.id(&proposed)); 2]);
+            proposed
+        };
+        Vec::from_iter(rooms.map(destination).collect::<std::collections::BTreeSet<_>>())
+    };
+
+    assert_eq!(destinations(0..20), ["new"]);
+    assert_eq!(destinations(100..200), ["b", "new"], "new rooms");
+
+    fixture.operator(fixture.id("a"), ShardState::Down);
+    assert_eq!(destinations(40..60), ["b", "new"], "a failover");
+
+    fixture.operator(fixture.id("new"), ShardState::Down);
+    assert_eq!(destinations(20..40), ["b"], "no other shard is left");
 }

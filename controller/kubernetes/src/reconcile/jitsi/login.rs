@@ -1,16 +1,10 @@
-//! Reports the shards that still have the login of an earlier spec, to the operator and to the proxies.
+//! Reports the shards that still have the login of an earlier spec.
 
-use controller_api::{LAST_RESORT, Phase, SHARD_LABEL};
+use controller_api::Phase;
 use controller_plan::{count, shards::Shard};
-use kube::ResourceExt;
-use serde_json::json;
 
 use super::observe::JitsiObservation;
-use crate::{
-    apply::{Error, Target, Write},
-    reconcile::step::Step,
-    status::{Fact, kinds},
-};
+use crate::status::{Fact, kinds};
 
 fn takes_rooms_with_old_login(shard: &Shard) -> bool {
     shard.has_changed_login && shard.announced && !shard.drains() && !shard.standby
@@ -23,21 +17,6 @@ pub(super) fn is_about_to_switch(shards: &[Shard]) -> bool {
 }
 
 impl JitsiObservation {
-    /// Marks the shards that the plan could return to service. The proxies notice a failure sooner than this controller,
-    /// and then need not wait for it.
-    pub(super) fn mark_last_resorts(&self, shards: &[Shard]) -> Step {
-        Step::sequence(self.web_services.iter().filter_map(|service| {
-            let shard = shards.iter().find(|shard| service.labels().get(SHARD_LABEL) == Some(&shard.name))?;
-            let qualifies = (shard.drain || shard.standby) && !shard.deleting && !shard.has_outdated_login;
-            if qualifies == service.annotations().contains_key(LAST_RESORT) {
-                return None;
-            }
-
-            let patch = json!({"metadata": {"annotations": {LAST_RESORT: qualifies.then_some("true")}}});
-            Some(Write::merge("annotate", Target::of(service), patch).ignoring(Error::is_not_found))
-        }))
-    }
-
     /// Returns the `OutdatedLogin` condition, if it is true.
     pub(super) fn login_condition(&self, shards: &[Shard]) -> Option<Fact> {
         let outdated: Vec<_> = shards.iter().filter(|shard| shard.has_changed_login && shard.announced).collect();

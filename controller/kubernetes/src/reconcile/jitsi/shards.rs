@@ -1,7 +1,8 @@
 //! Turns the plan for a Jitsi's shards into writes. No I/O.
 
 use controller_api::{
-    COPY_OF, INITIAL_SIZES, JITSI_LABEL, JitsiShard, JitsiShardSpec, REGION_LABEL, SHARD_LABEL, SIGNALLING_REVISION,
+    AWAITS_REPLACEMENT, COPY_OF, INITIAL_SIZES, JITSI_LABEL, JitsiShard, JitsiShardSpec, LAST_RESORT, REGION_LABEL,
+    SHARD_LABEL, SIGNALLING_REVISION,
 };
 use controller_objects::build;
 use controller_plan::shards::{Action, DesiredShards, NewShard, Plan, Shard};
@@ -10,7 +11,7 @@ use serde_json::{Value, json};
 
 use super::observe::JitsiObservation;
 use crate::{
-    apply::{self, Target, Write, ownership},
+    apply::{self, Error, Target, Write, ownership},
     reconcile::step::Step,
 };
 
@@ -67,6 +68,25 @@ impl JitsiObservation {
             let write = Step::sequence(self.write_for(plan, action, &mut regions));
             let notes = plan.notes.iter().filter(|(after, _)| *after == number).map(|(_, note)| note.clone());
             Step::Sequence(vec![write, Step::sequence(notes)])
+        }))
+    }
+
+    /// Tells the proxies which shards the plan could return to service, so that a failover need not wait for this
+    /// controller, and which it will replace, so that an evacuation avoids them.
+    pub(super) fn annotate_web_services(&self, shards: &[Shard]) -> Step {
+        let wanted = self.wanted(None);
+
+        Step::sequence(self.web_services.iter().filter_map(|service| {
+            let shard = shards.iter().find(|shard| service.labels().get(SHARD_LABEL) == Some(&shard.name))?;
+            let is_last_resort = (shard.drain || shard.standby) && !shard.deleting && !shard.has_outdated_login;
+            let marks = [(LAST_RESORT, is_last_resort), (AWAITS_REPLACEMENT, shard.needs_replacement(wanted))];
+            if marks.iter().all(|(key, is_set)| *is_set == service.annotations().contains_key(*key)) {
+                return None;
+            }
+
+            let annotations: Value = marks.into_iter().map(|(key, is_set)| (key, is_set.then_some("true"))).collect();
+            let patch = json!({"metadata": {"annotations": annotations}});
+            Some(Write::merge("annotate", Target::of(service), patch).ignoring(Error::is_not_found))
         }))
     }
 

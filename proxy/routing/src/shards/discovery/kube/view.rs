@@ -30,6 +30,8 @@ const STARTING: &str = "starting";
 const CREATED: &str = "apps.jit.si/shard-created";
 /// Annotation on a draining Service whose shard has the current login. The controller sets it.
 const LAST_RESORT: &str = "apps.jit.si/last-resort";
+/// Annotation on a Service whose shard will be replaced. The controller sets it.
+const AWAITS_REPLACEMENT: &str = "apps.jit.si/awaits-replacement";
 
 /// The shards derived from the objects, and any problems with them.
 #[derive(Debug, Default, PartialEq, Eq)]
@@ -212,6 +214,7 @@ fn shard(
     let labels = Labels {
         release: labelled(&source.release_label).or_else(|| source.labels.release.clone()),
         region: labelled(&source.region_label).or_else(|| source.labels.region.clone()),
+        awaits_replacement: service.annotations().get(AWAITS_REPLACEMENT).is_some_and(|value| value == "true"),
     };
 
     let weight = source.weight;

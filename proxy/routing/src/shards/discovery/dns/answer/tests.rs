@@ -1,7 +1,10 @@
 use super::*;
 
-const DEFAULTS: Defaults =
-    Defaults { weight: 100, agent_port: Some(6060), labels: Labels { release: None, region: None } };
+const DEFAULTS: Defaults = Defaults {
+    weight: 100,
+    agent_port: Some(6060),
+    labels: Labels { release: None, region: None, awaits_replacement: false },
+};
 
 fn srv(priority: u16, weight: u16, port: u16, target: &str) -> Srv {
     Srv { priority, target: target.into(), port, weight }

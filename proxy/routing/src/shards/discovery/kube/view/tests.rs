@@ -168,14 +168,15 @@ fn invalid_shard_name_is_reported() {
 #[test]
 fn release_and_region_come_from_labels() {
     let labels = json!({"apps.jit.si/release": "r1", "apps.jit.si/region": ""});
-    let services = [service("a", &labels), service("b", &json!({}))];
+    let mut services = [service("a", &labels), service("b", &json!({}))];
+    Arc::make_mut(&mut services[1]).annotations_mut().insert(AWAITS_REPLACEMENT.into(), "true".into());
     let slices = [slice("a", &pods(&["10.0.0.1"])), slice("b", &pods(&["10.0.0.2"]))];
     let label = |text| Label::new(text).ok();
-    let source = KubernetesSource { labels: Labels { release: label("r2"), region: label("eu") }, ..source() };
+    let of = |release, awaits_replacement| Labels { release: label(release), region: label("eu"), awaits_replacement };
+    let source = KubernetesSource { labels: of("r2", false), ..source() };
     let view = shards(&services, &slices, &[], &source, &BTreeMap::new());
     let labels: Vec<_> = view.shards.values().map(|shard| shard.labels.clone()).collect();
-    let of = |release| Labels { release: label(release), region: label("eu") };
-    assert_eq!(labels, [of("r1"), of("r2")], "a Service's label overrides the source's default");
+    assert_eq!(labels, [of("r1", false), of("r2", true)], "a Service's label overrides the source's default");
 }
 
 #[test]
