@@ -20,6 +20,7 @@ mod scaling;
 mod schema;
 mod services;
 mod status;
+mod surge;
 mod template;
 mod time;
 mod turn;
@@ -52,6 +53,7 @@ use serde::{Deserialize, Serialize};
 pub(crate) use services::{EtherpadSpec, WhiteboardSpec};
 pub use services::{PadNames, SubtitlesSpec};
 pub use status::{Condition, Counts, JitsiStatus, Phase, ShardState, ShardStatus, ShardSummary};
+pub use surge::MaxSurge;
 pub use template::ShardTemplate;
 pub use time::{parse_time, write_time};
 pub(crate) use turn::{TurnServerSpec, TurnSpec};
@@ -86,6 +88,8 @@ pub const SHARD_CREATED: &str = "apps.jit.si/shard-created";
 /// Annotation on the web Service of a shard that is out of service, but has the current login: `true`. The proxies move
 /// the rooms of failed shards to it if no other shard is left.
 pub const LAST_RESORT: &str = "apps.jit.si/last-resort";
+/// Annotation on the web Service of a shard that will be replaced: `true`. An evacuation prefers other shards.
+pub const AWAITS_REPLACEMENT: &str = "apps.jit.si/awaits-replacement";
 /// Annotation on a JitsiShard: the sizes with which its scaling groups start, as JSON such as `{"jvb":5}`.
 pub const INITIAL_SIZES: &str = "apps.jit.si/initial-sizes";
 /// Annotation on a JitsiShard that was created while an upgrade was stuck: the shard whose spec it has copied.
@@ -252,6 +256,13 @@ pub struct JitsiSpec {
     /// See docs/scaling.md.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub autoscaling: Option<AutoscalingSpec>,
+
+    /// Maximum number of additional shards during a rollout, and so of old shards that drain at the same time. It is a
+    /// number, or a percentage of the desired shards that is rounded up. With `100%`, a rollout takes one
+    /// `drainDeadline`. If fewer shards fit into the cluster, it takes longer. Defaults to `25%`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(schema_with = "schema::optional_enum::<MaxSurge>")]
+    pub max_surge: Option<MaxSurge>,
 
     /// Regions to assign to the shards, in round-robin order. With `[eu, us]`, four shards are in `eu`, `us`, `eu` and
     /// `us`. If unset, all shards use the value of `region`.
@@ -427,8 +438,8 @@ pub struct ReconcileSettings {
     pub suspend: bool,
 
     /// Applies changes to Prosody and Jicofo immediately, which interrupts running conferences. If false, the
-    /// controller applies such changes by draining and replacing the shards one at a time. A standalone shard waits
-    /// until it has no conferences. Defaults to false.
+    /// controller applies such changes by draining and replacing the shards. A standalone shard waits until it has no
+    /// conferences. Defaults to false.
     #[serde(default, skip_serializing_if = "schema::is_false")]
     pub disable_graceful_upgrade: bool,
 

@@ -110,8 +110,8 @@ impl Shortage {
         [types::LACKS_CAPACITY, types::BRIDGES_LACK_CAPACITY].iter().any(|kind| true_for(shard, kind, now).is_some())
     }
 
-    /// Returns the shortage that applies to `own`, given all `shards` of its Jitsi.
-    pub fn of(own: &JitsiShard, shards: &[JitsiShard], now: Timestamp) -> Self {
+    /// Returns the shortage that applies to `own`, given all `shards` of its Jitsi and their `desired` number.
+    pub fn of(own: &JitsiShard, shards: &[JitsiShard], desired: Option<usize>, now: Timestamp) -> Self {
         // The other pods of a shard are of no use without its essential ones.
         if true_for(own, types::LACKS_CAPACITY, now).is_some() {
             return Self::Outage;
@@ -122,9 +122,13 @@ impl Shortage {
         let of_shard = in_service().filter_map(|shard| true_for(shard, types::LACKS_CAPACITY, now)).max();
         let of_bridges = in_service().filter_map(|shard| overloaded_for(shard, now)).max();
 
+        // A rollout that is already draining a shard finishes without help, because that shard frees its capacity.
+        let working = in_service().filter(|shard| Health::of(shard, now) <= Health::Working).count();
+        let can_wait = desired.is_some_and(|desired| working >= desired) && staying().any(|shard| shard.spec.drain);
+
         if of_shard.is_some() && staying().all(|shard| Health::of(shard, now) > Health::Unknown) {
             Self::Outage
-        } else if is_attempt_due(of_shard, GIVE_WAY_DELAY) {
+        } else if !can_wait && is_attempt_due(of_shard, GIVE_WAY_DELAY) {
             Self::Shard
         } else if is_attempt_due(of_bridges, SETTLING_TIME) {
             Self::Bridges

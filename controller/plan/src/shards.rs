@@ -8,9 +8,12 @@
 //! 2. **Availability.** Other active shards stay until the desired number of shards is serving without them. Only the
 //!    deadline of a shard's node overrides this, and a changed login: one serving shard with the new login is enough.
 //!    In an ordinary upgrade, a shard that cannot record does not count for one that can.
-//! 3. **Fallback.** If no active shard works, a working shard returns to service, even if it needs replacement.
-//! 4. **Surge.** Replacements normally run one at a time, using one shard more than desired. Urgent replacements all
-//!    start at once, as long as the number of shards stays within twice the desired number plus one.
+//! 3. **Fallback.** If no active shard works, a working shard returns to service, even if it needs replacement. If
+//!    several new shards fail, others return until at most one shard is missing.
+//! 4. **Surge.** Ordinary replacements start one after another. The next starts while earlier shards still drain, if
+//!    the surge allows it and no pod lacks capacity. So only one new shard at a time can fail to start or wait for
+//!    capacity. Urgent replacements all start at once, as long as the number of shards stays within twice the desired
+//!    number plus one.
 //! 5. **Succession.** A new shard starts with the size of a shard that it replaces. While an upgrade is stuck, a missing
 //!    shard is [copied](successor) from an earlier one.
 //! 6. **Capacity.** If a new shard does not fit, an empty shard [gives way](give_way) while another serves. The new
@@ -114,7 +117,11 @@ fn announce_replacement(plan: &mut Plan, desired: DesiredShards, shards: &[Shard
         "Prosody, Jicofo or the web image has changed"
     };
     let is_urgent = replaced.iter().any(|shard| shard.is_urgent() || shard.has_changed_login);
-    let pace = if is_urgent { "" } else { ", one at a time" };
+    let pace = match desired.surge {
+        _ if is_urgent => String::new(),
+        0 | 1 => ", one at a time".to_owned(),
+        surge => format!(", up to {surge} at a time"),
+    };
     plan.add_event("Replacing", format!("{cause}, so {} will be replaced{pace}.", waiting::names(replaced)));
 }
 

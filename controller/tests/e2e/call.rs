@@ -6,6 +6,7 @@ mod participant;
 mod session;
 
 use std::{
+    cell::Cell,
     net::SocketAddr,
     sync::atomic::{AtomicU32, Ordering::Relaxed},
     time::Duration,
@@ -14,7 +15,10 @@ use std::{
 use tokio::time::{sleep, timeout};
 
 use self::participant::{Invite, Participant};
-use crate::{ingress::Ingress, site::Site};
+use crate::{
+    ingress::Ingress,
+    site::{Fault, Site},
+};
 
 const NEW_ROOM_TIMEOUT: Duration = Duration::from_secs(15);
 
@@ -83,6 +87,32 @@ impl<'a> Call<'a> {
     /// Returns how many times each participant has resumed its session.
     pub(crate) fn resumptions(&self) -> [u32; 2] {
         self.participants.each_ref().map(|participant| participant.status().resumptions)
+    }
+
+    /// Stays in the room until `is_over`, and rejoins as a reloaded page does whenever its session or media fail.
+    /// Returns the invitation of each stay.
+    pub(crate) async fn follow_moves(self, is_over: &Cell<bool>) -> Vec<Invite> {
+        let (ingress, room) = (self.ingress.clone(), self.room.clone());
+        let mut original = Some(self);
+        let mut invites = Vec::new();
+
+        loop {
+            let fault = Fault::default();
+            let participant = Participant::join(&ingress, &room, unique("user"), &fault);
+            if let Some(call) = original.take() {
+                call.end().await;
+            }
+
+            let is_done = || is_over.get() && participant.status().media.last_echo.is_some();
+            while fault.get().is_none() && !is_done() {
+                sleep(Duration::from_millis(100)).await;
+            }
+            invites.push(participant.status().invite.unwrap_or_else(|| panic!("no invitation: {fault:?}")));
+            if fault.get().is_none() {
+                participant.leave().await;
+                return invites;
+            }
+        }
     }
 
     /// Leaves the room, after a last check that nothing was lost.

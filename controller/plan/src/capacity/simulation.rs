@@ -100,6 +100,7 @@ fn run(seed: u64, verbose: bool, configure: fn(&mut Controller)) -> Result<Count
     cluster.verbose = verbose;
     cluster.stop_secs = cluster.rng.random_range(1..=60);
     controller.wanted = cluster.rng.random_range(1..=2);
+    controller.surge = [1, 3][(seed % 2) as usize];
     configure(controller);
 
     let mut progress = Progress::default();
@@ -206,4 +207,25 @@ fn shard_that_cannot_start_leaves_its_space_to_an_overloaded_one() {
     let seconds =
         world.until(|world| world.cluster.of(shard, Kind::Bridge).filter(|pod| pod.is_running()).count() == 2);
     assert!(seconds <= 5 * MINUTE, "{seconds} s");
+}
+
+#[test]
+fn surge_that_does_not_fit_takes_no_spare_and_finishes() {
+    // The node has room for four shards with their spares.
+    let mut world = World::new(0, &[20]);
+    (world.controller.wanted, world.controller.surge) = (3, 3);
+    world.until(|world| world.cluster.spares().count() == 3);
+    (0..3).for_each(|_| world.people.add_meeting(20, world.cluster.now, MINUTE, 100 * MINUTE));
+    world.until(|world| world.cluster.now >= 10 * MINUTE);
+
+    world.controller.template += 1;
+    world.until(|world| world.cluster.spares().count() == 4);
+    while world.cluster.now < 90 * MINUTE {
+        world.tick();
+        assert_eq!(world.cluster.spares().count(), 4, "second {}", world.cluster.now);
+    }
+    assert!(world.cluster.counts.of("unschedulable pods") > 0);
+
+    world.until(|world| world.controller.outdated().is_empty() && world.serving().len() == 3);
+    assert_eq!(world.cluster.counts.of("cut calls"), 0);
 }

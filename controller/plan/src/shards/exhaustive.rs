@@ -16,21 +16,27 @@ use self::{
 };
 use super::plan;
 
-/// The initial number of shards, the number of spares, and the disturbances with their maximum number.
-const SEARCHES: [(u8, Option<u8>, Disturbances, u8); 13] = [
-    (1, None, Disturbances::Operations, 3),
-    (2, None, Disturbances::Operations, 3),
-    (3, None, Disturbances::Operations, 2),
-    (1, Some(1), Disturbances::Operations, 2),
-    (2, Some(0), Disturbances::Operations, 2),
-    (1, None, Disturbances::Upgrades, 3),
-    (2, None, Disturbances::Upgrades, 2),
-    (3, None, Disturbances::Upgrades, 1),
-    (1, None, Disturbances::All, 2),
-    (1, Some(1), Disturbances::Upgrades, 2),
-    (1, None, Disturbances::FullCluster, 3),
-    (2, None, Disturbances::FullCluster, 3),
-    (3, None, Disturbances::FullCluster, 2),
+/// The initial number of shards, the number of spares, the surge, and the disturbances with their maximum number.
+const SEARCHES: [(u8, Option<u8>, u8, Disturbances, u8); 19] = [
+    (1, None, 1, Disturbances::Operations, 3),
+    (2, None, 1, Disturbances::Operations, 3),
+    (3, None, 1, Disturbances::Operations, 2),
+    (1, Some(1), 1, Disturbances::Operations, 2),
+    (2, Some(0), 1, Disturbances::Operations, 2),
+    (1, None, 1, Disturbances::Upgrades, 3),
+    (2, None, 1, Disturbances::Upgrades, 2),
+    (3, None, 1, Disturbances::Upgrades, 1),
+    (1, None, 1, Disturbances::All, 2),
+    (1, Some(1), 1, Disturbances::Upgrades, 2),
+    (1, None, 1, Disturbances::FullCluster, 3),
+    (2, None, 1, Disturbances::FullCluster, 3),
+    (3, None, 1, Disturbances::FullCluster, 2),
+    (2, None, 2, Disturbances::Operations, 2),
+    (2, Some(1), 2, Disturbances::Upgrades, 1),
+    (2, None, 2, Disturbances::Upgrades, 2),
+    (3, None, 2, Disturbances::FullCluster, 2),
+    (3, None, 2, Disturbances::LateFailures, 3),
+    (3, None, 3, Disturbances::LateFailures, 3),
 ];
 
 #[derive(Default)]
@@ -88,9 +94,9 @@ impl Search {
 fn rules_hold_in_every_reachable_state() {
     let extra_depth: u8 = std::env::var("ROOMPIN_EXTRA_DEPTH").map_or(0, |depth| depth.parse().unwrap());
 
-    for (desired, spares, disturbances, depth) in SEARCHES {
+    for (desired, spares, surge, disturbances, depth) in SEARCHES {
         let mut search = Search::default();
-        search.explore(World::settled(desired, spares, disturbances), None);
+        search.explore(World::settled(desired, spares, surge, disturbances), None);
 
         for _ in 0..depth + extra_depth {
             for world in std::mem::take(&mut search.frontier) {
@@ -98,7 +104,8 @@ fn rules_hold_in_every_reachable_state() {
                     search.explore(world.after(step), Some((world, step)));
                 }
             }
-            println!("{desired} shards, {spares:?} spares, {disturbances:?}: {} states", search.visited.len());
+            let states = search.visited.len();
+            println!("{desired} shards, {spares:?} spares, surge {surge}, {disturbances:?}: {states} states");
         }
     }
 }

@@ -92,6 +92,8 @@ pub struct Shard {
     pub(crate) lacks_capacity_for: Option<Duration>,
     /// The time for which the shard's bridges have been overloaded while further ones have not fitted.
     pub(crate) overloaded_for: Option<Duration>,
+    /// Whether further bridges of the shard do not fit into the cluster.
+    pub(crate) lacks_bridges: bool,
     pub(crate) recording: Recording,
     /// The size with which each scaling group of a replacement starts.
     pub(crate) sizes: BTreeMap<GroupKind, i32>,
@@ -143,6 +145,8 @@ pub struct DesiredShards {
     pub shards: usize,
     /// Number of additional standby shards, or `None` without autoscaling.
     pub spares: Option<usize>,
+    /// Maximum number of additional shards during ordinary replacements. One is always allowed.
+    pub surge: usize,
     /// Whether to update Prosody and Jicofo in place, even if that interrupts conferences.
     pub at_once: bool,
 }

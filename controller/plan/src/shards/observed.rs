@@ -102,6 +102,7 @@ impl Shard {
                 .is_some_and(|stalled| stalled.reason == "RolloutStuck"),
             lacks_capacity_for: true_for(resource, types::LACKS_CAPACITY, now),
             overloaded_for: overloaded_for(resource, now),
+            lacks_bridges: true_for(resource, types::BRIDGES_LACK_CAPACITY, now).is_some(),
             recording: Recording::of(resource, now),
             sizes: groups.map(|group| (group.kind, successor_size(group))).collect(),
             revision: running_revision.cloned(),

@@ -13,7 +13,7 @@ pub(super) struct Selection<'a> {
     pub(super) interim: Vec<&'a Shard>,
     /// Whether shards are desired, but none of the `targets` and `interim` shards works.
     pub(super) needs_fallback: bool,
-    fallback: Option<&'a Shard>,
+    fallbacks: Vec<&'a Shard>,
     /// Active shards that are not needed, with the least useful last.
     pub(super) surplus: Vec<&'a Shard>,
     /// A shard that is removed so that a new one, a proxy or a bridge fits.
@@ -44,10 +44,7 @@ impl<'a> Selection<'a> {
             }
         }
 
-        selection.needs_fallback = desired.shards > 0 && !selection.kept().any(|shard| shard.health.works());
-        if selection.needs_fallback {
-            selection.fallback = ranked.into_iter().find(|shard| shard.health.works() && !shard.has_outdated_login);
-        }
+        selection.select_fallbacks(desired, &ranked, shards);
 
         selection.restarted = selection.to_restart(shards);
         if selection.restarted.is_some() {
@@ -64,18 +61,36 @@ impl<'a> Selection<'a> {
         let surge_left = selection.surge_left(desired, shards);
         match successor::original(desired, shards) {
             Some(original) => selection.to_copy = vec![original; selection.missing_copies(desired).min(surge_left)],
-            None => selection.to_create = selection.missing(desired, shards).min(surge_left),
+            None => selection.to_create = selection.missing(desired, shards, proxy_wait).min(surge_left),
         }
         selection
     }
 
     /// Returns the shards that are active once the plan has been executed.
     pub(super) fn kept(&self) -> impl Iterator<Item = &'a Shard> {
-        self.targets.iter().chain(&self.interim).chain(&self.fallback).copied()
+        self.targets.iter().chain(&self.interim).chain(&self.fallbacks).copied()
     }
 
     pub(super) fn keeps(&self, shard: &Shard) -> bool {
         self.kept().any(|kept| kept.name == shard.name)
+    }
+
+    /// Selects the shards that return to service. A single failure cancels no drain while another shard works, because
+    /// it may be brief. A version that fails only after it has served must not cost more than that one shard.
+    fn select_fallbacks(&mut self, desired: DesiredShards, ranked: &[&'a Shard], shards: &[Shard]) {
+        let working = self.kept().filter(|shard| shard.health.works()).count();
+        let needs_fallback = desired.shards > 0 && working == 0;
+
+        let has_failed = |shard: &&Shard| matches!(shard.health, Health::Failing | Health::Lost);
+        let failed = shards.iter().filter(|shard| shard.active() && shard.current).filter(has_failed).count();
+        let missing = failed.min(desired.shards.saturating_sub(working));
+
+        let able = ranked.iter().copied().filter(|shard| {
+            let can_stay = needs_fallback || !shard.interrupted;
+            !shard.active() && shard.health.works() && !shard.has_outdated_login && can_stay
+        });
+        self.fallbacks = able.take(missing.saturating_sub(1).max(needs_fallback.into())).collect();
+        self.needs_fallback = needs_fallback;
     }
 
     /// Returns whether an active shard is still needed, given the higher-ranked shards that have been selected so far.
@@ -101,7 +116,7 @@ impl<'a> Selection<'a> {
 
     /// Returns the number of shards to create now. This excludes replacements that must wait for an earlier replacement
     /// to finish.
-    fn missing(&self, desired: DesiredShards, shards: &[Shard]) -> usize {
+    fn missing(&self, desired: DesiredShards, shards: &[Shard], proxy_wait: Option<Duration>) -> usize {
         if self.is_deadlocked() {
             return 0;
         }
@@ -125,13 +140,20 @@ impl<'a> Selection<'a> {
         }
 
         // Replacing a shard on a cordoned node must not wait for calls on other nodes to end. So while such a shard is
-        // kept, shards that drain on other nodes do not count towards the limit of one extra shard.
+        // kept, shards that drain on other nodes do not count towards the surge.
         let has_cordon = self.kept().any(|shard| shard.cordoned);
         let occupies_surge = |shard: &Shard| self.keeps(shard) || !shard.standby && (shard.cordoned || !has_cordon);
         let existing = shards.iter().filter(|shard| !shard.is_urgent() && occupies_surge(shard)).count();
 
         let surge = if self.awaits_capacity() { 0 } else { (desired.shards + 1).saturating_sub(existing) };
-        missing_targets.min(shortage.max(surge))
+
+        // More than one extra shard only saves time, so everything else comes first.
+        let have_taken_over =
+            self.kept().count() <= desired.shards && self.targets.iter().all(|shard| shard.health == Health::Serving);
+        let lacks_capacity = proxy_wait.is_some() || shards.iter().any(|shard| shard.lacks_bridges);
+        let starts_next = have_taken_over && !lacks_capacity && existing < desired.shards + desired.surge;
+
+        missing_targets.min(shortage.max(surge).max(starts_next.into()))
     }
 
     /// Returns the number of shards that are missing if those with the current template do not count.

@@ -29,6 +29,7 @@ fn shard(text: &str) -> Shard {
             "drained" => (one.drain, one.phase) = (true, Some(Phase::Drained)),
             // The status refers to an older spec.
             "unknown" => one.phase = None,
+            "cramped" => one.lacks_bridges = true,
             "retires" => one.retire = true,
             "deleting" => one.deleting = true,
             "by" => (one.standby, one.phase) = (true, Some(Phase::Draining)),
@@ -118,6 +119,33 @@ fn old_shards_are_replaced_one_at_a_time() {
 }
 
 #[test]
+fn surge_lets_drains_overlap_while_the_new_shards_work_and_fit() {
+    for (surge, text, expected) in [
+        (4, "0,old 1,old 2,old 3,old", "Create(4)"),
+        (4, "0,old 1,old 2,old 3,old 4,starts", ""),
+        (4, "0,old 1,old 2,old 3,old 4", "Create(5), Drain(x-3)"),
+        (3, "0,old 1,old 2,old,drains 3,old,drains 4 5", "Create(6)"),
+        (2, "0,old 1,old 2,old,drains 3,old,drains 4 5", ""),
+        (4, "0,old 1,old 2,old 3,old,drains 4,broken", ""),
+        (4, "0,old 1,old 2,old 3,old,drains 4,cramped", ""),
+        (4, "0,old 1,old 2,old 3,old,drains,cramped 4", ""),
+        // The new version fails after it has served.
+        (4, "0,old,drains 1,old,drains 2,old,drains 4,broken 5 6 7", ""),
+        (4, "0,old,drains 1,old,drains 2,old,drains 4,broken 5,broken 6,broken 7", "Undrain(x-0), Undrain(x-1)"),
+        (4, "0,old 1,old 2,old,drains 4,broken 5,broken 6,broken 7", ""),
+    ] {
+        let shards: Vec<_> = text.split(' ').map(shard).collect();
+        let plan = planned(DesiredShards { shards: 4, surge, ..DesiredShards::default() }, &shards);
+        assert_eq!(format!("{:?}", plan.actions).replace(['[', ']', '"'], ""), expected, "{surge}: {text}");
+    }
+
+    let shards = ["0,old", "1,old,drains", "2"].map(shard);
+    let wanted = DesiredShards { shards: 2, surge: 2, ..DesiredShards::default() };
+    let with_proxy_wait = |wait| plan(wanted, &shards, &BTreeSet::new(), wait).actions.len();
+    assert_eq!([None, Some(Duration::from_secs(600))].map(with_proxy_wait), [1, 0]);
+}
+
+#[test]
 fn shards_on_cordoned_nodes_are_replaced() {
     check(&[
         (1, "0,cordoned", "Create(1)"),
@@ -137,9 +165,9 @@ fn shards_on_cordoned_nodes_are_replaced() {
         (1, "0,cordoned,differs", "Update(x-0), Create(1)"),
         (1, "0,cordoned,starts", "x-0 to be ready (on a cordoned node: x-0)"),
     ]);
-    let at_once = DesiredShards { shards: 1, spares: None, at_once: true };
+    let at_once = DesiredShards { shards: 1, at_once: true, ..DesiredShards::default() };
     assert_eq!(summarize(at_once, &[shard("0,cordoned")]), "Create(1)", "disableGracefulUpgrade");
-    let spares = DesiredShards { shards: 1, spares: Some(1), at_once: false };
+    let spares = DesiredShards { shards: 1, spares: Some(1), ..DesiredShards::default() };
     assert_eq!(summarize(spares, &[shard("0"), shard("1,spare,cordoned")]), "Drain(x-1)");
 }
 
@@ -168,7 +196,7 @@ fn autoscaling_puts_surplus_shards_on_standby() {
     ] {
         let shards: Vec<_> = text.split(' ').map(shard).collect();
         assert_eq!(
-            summarize(DesiredShards { shards: wanted, spares: Some(spares), at_once: false }, &shards),
+            summarize(DesiredShards { shards: wanted, spares: Some(spares), ..DesiredShards::default() }, &shards),
             expected,
             "{text}"
         );
@@ -183,7 +211,7 @@ fn safe_changes_are_applied_in_place() {
     // place.
     check(&[(1, "0,differs", "Update(x-0)"), (1, "0,old,starts", "Update(x-0)")]);
     assert_eq!(
-        summarize(DesiredShards { shards: 1, spares: None, at_once: true }, &[shard("0,old")]),
+        summarize(DesiredShards { shards: 1, at_once: true, ..DesiredShards::default() }, &[shard("0,old")]),
         "Update(x-0)",
         "disableGracefulUpgrade"
     );
@@ -191,7 +219,7 @@ fn safe_changes_are_applied_in_place() {
 
 #[test]
 fn draining_shard_with_outdated_login_is_not_taken_back_even_without_graceful_upgrades() {
-    let wanted = DesiredShards { shards: 1, spares: None, at_once: true };
+    let wanted = DesiredShards { shards: 1, at_once: true, ..DesiredShards::default() };
     let mut shards = [shard("0,old,drains")];
 
     shards[0].has_outdated_login = true;
@@ -219,10 +247,12 @@ fn jitsi_status_includes_what_its_shards_are_waiting_for() {
 /// By default, `spec.outside` has twice as many ports as the Jitsi has shards, including spares.
 #[test]
 fn ordinals_stay_below_twice_the_shard_count_through_repeated_upgrades() {
-    for (count, spares) in [(1, None), (2, None), (5, None), (1, Some(1)), (2, Some(2))] {
+    let sites = [(1, None), (2, None), (5, None), (1, Some(1)), (2, Some(2))];
+    for (count, spares, surge) in sites.into_iter().flat_map(|(count, spares)| [1, count].map(|n| (count, spares, n))) {
         // Upgrades arrive both before and after the previous one has finished.
         for upgrade_interval in [2, 3, 5, 7, 11, 60] {
-            let (wanted, mut shards) = (DesiredShards { shards: count, spares, at_once: false }, Vec::<Shard>::new());
+            let wanted = DesiredShards { shards: count, spares, surge, at_once: false };
+            let mut shards = Vec::<Shard>::new();
             let mut created = 0;
             for step in 0..240 {
                 for one in &mut shards {

@@ -144,6 +144,28 @@ async fn empty_shard_makes_room_for_an_upgrade() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn surge_that_does_not_fit_takes_no_recorder_and_finishes() {
+    // The node has room for three shards with their recorders.
+    let kit = start_with_nodes(&["15500Mi"]).await;
+    let jibri = json!({"enabled": true});
+    kit.create_jitsi(json!({"shards": 2, "maxSurge": 2, "jvb": {"exposure": "podIP"}, "jibri": jibri})).await;
+    kit.wait_ready(2).await;
+    [OLD, NEW].iter().for_each(|shard| kit.set_conferences(shard, 1));
+
+    kit.patch_sample(json!({"spec": {"timezone": "Asia/Tokyo"}})).await;
+    kit.wait_for_phase("jitsi-sample-3", Phase::Starting).await;
+    for _ in 0..12 {
+        tokio::time::sleep(MINUTE / 2).await;
+        assert!(pod_names(&kit, "jitsi-sample-2").await.iter().any(|pod| pod.contains("jibri")));
+    }
+    kit.wait_for_phase("jitsi-sample-3", Phase::Starting).await;
+
+    [OLD, NEW].iter().for_each(|shard| kit.set_conferences(shard, 0));
+    wait_for_upgrade(&kit, 2).await;
+    assert_eq!(kit.interrupted(), [""; 0]);
+}
+
+#[tokio::test(start_paused = true)]
 async fn replacement_that_cannot_start_makes_room_for_a_restarted_proxy() {
     const PROXY: &str = "jitsi-sample-proxy-1";
     let kit = start_with_nodes(&["14Gi"]).await;

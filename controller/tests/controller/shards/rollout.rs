@@ -2,8 +2,11 @@
 
 use controller_api::{JitsiStatus, Phase};
 use controller_kubernetes::status::holds;
-use k8s_openapi::api::core::v1::Secret;
-use kube::api::{DeleteParams, ListParams, PostParams};
+use k8s_openapi::api::core::v1::{Secret, Service};
+use kube::{
+    ResourceExt,
+    api::{DeleteParams, ListParams, PostParams},
+};
 use serde_json::{Value, json};
 use testkit::{
     MERGE,
@@ -63,6 +66,92 @@ async fn image_that_cannot_be_pulled_stalls_the_rollout_until_it_is_corrected() 
         kit.wait_ready(1).await;
         assert_eq!(health(&kit).await, "Healthy");
     }
+}
+
+/// Starts a Jitsi whose shards each have a conference.
+async fn busy_site(shards: i32, mut spec: Value) -> TestController {
+    let kit = TestController::start().await.with_leader().await;
+    kit.create_password_secret("keys", "any").await;
+    spec["shards"] = json!(shards);
+    kit.create_jitsi(spec).await;
+    kit.wait_ready(shards).await;
+    (0..shards).for_each(|ordinal| kit.set_conferences(&format!("jitsi-sample-{ordinal}"), 1));
+    kit
+}
+
+/// Returns the number of shards, and of those that drain.
+async fn shard_counts(kit: &TestController) -> (usize, usize) {
+    let all = kit.shards().list(&ListParams::default()).await.unwrap().items;
+    (all.len(), all.iter().filter(|shard| shard.spec.drain).count())
+}
+
+async fn wait_for_counts(kit: &TestController, expected: (usize, usize)) {
+    kit.eventually(&format!("the shards and drains are {expected:?}"), async || shard_counts(kit).await == expected)
+        .await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn surge_replaces_four_busy_shards_in_one_deadline() {
+    let kit = busy_site(4, json!({"drainDeadline": "5m", "jvb": {"exposure": "podIP"}})).await;
+    let generations = async || {
+        let shards = kit.shards().list(&ListParams::default()).await.unwrap();
+        let mut all = kit.versions().await;
+        all.retain(|name, _| !name.starts_with("Jitsi"));
+        (all, shards.iter().map(|shard| shard.metadata.generation).collect::<Vec<_>>())
+    };
+
+    tokio::time::sleep(MINUTE).await;
+    let before = generations().await;
+    kit.patch_sample(json!({"spec": {"maxSurge": "100%"}})).await;
+    kit.wait_ready(4).await;
+    let mut after = generations().await;
+    // This Secret stores the last valid spec.
+    after.0.extend(before.0.clone().into_iter().filter(|(name, _)| name.ends_with("jitsi-state")));
+    assert_eq!(after, before);
+
+    let started = tokio::time::Instant::now();
+    kit.patch_sample(json!({"spec": {"image": {"tag": "new"}}})).await;
+    wait_for_counts(&kit, (8, 4)).await;
+    kit.wait_ready(4).await;
+    assert!(started.elapsed() < 8 * MINUTE, "{:?}", started.elapsed());
+}
+
+#[tokio::test(start_paused = true)]
+async fn surge_with_a_bad_image_takes_at_most_one_shard_out_of_service() {
+    let kit = busy_site(3, json!({"maxSurge": 3, "jvb": {"exposure": "podIP"}})).await;
+
+    kit.patch_sample(json!({"spec": {"prosody": {"image": "prosody:missing"}}})).await;
+    wait_stalled(&kit, "cannot be pulled").await;
+    assert_eq!(shard_counts(&kit).await, (4, 0));
+
+    kit.patch_sample(json!({"spec": {"prosody": {"image": "prosody:fails-later"}}})).await;
+    wait_for_counts(&kit, (6, 3)).await;
+    (3..6).for_each(|ordinal| kit.conferences.set_fault(&format!("jitsi-sample-{ordinal}"), Some("no bridge")));
+    kit.eventually("two old shards return", async || {
+        let all = kit.shards().list(&ListParams::default()).await.unwrap();
+        all.iter().filter(|shard| shard.name_any().as_str() < "jitsi-sample-3" && !shard.spec.drain).count() >= 2
+    })
+    .await;
+    assert_eq!(kit.interrupted(), [""; 0]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn surge_keeps_to_the_open_ports_and_the_proxies_learn_which_shards_await_replacement() {
+    let outside = json!({"from": ["192.0.2.0/24"], "ports": 3, "service": {"type": "ClusterIP"}});
+    let kit = busy_site(2, json!({"maxSurge": 2, "existingSecret": "keys", "outside": outside})).await;
+    let awaits_replacement = async |ordinal: u32| {
+        let service = kit.namespaced::<Service>().get(&format!("jitsi-sample-{ordinal}-web")).await.unwrap();
+        service.annotations().get("apps.jit.si/awaits-replacement").is_some_and(|value| value == "true")
+    };
+
+    kit.patch_sample(json!({"spec": {"timezone": "Asia/Tokyo"}})).await;
+    wait_for_counts(&kit, (3, 1)).await;
+    tokio::time::sleep(MINUTE).await;
+    assert_eq!(shard_counts(&kit).await, (3, 1));
+    assert!(awaits_replacement(0).await && !awaits_replacement(2).await);
+
+    kit.patch_sample(json!({"spec": {"timezone": null}})).await;
+    kit.eventually("a rollback removes the annotation", async || !awaits_replacement(0).await).await;
 }
 
 #[tokio::test(start_paused = true)]

@@ -9,7 +9,7 @@ use super::state::GroupsState;
 use crate::{
     apply,
     kube_client::reader::Reader,
-    observe::placement::placements,
+    observe::{self, OwnerState, placement::placements},
     reconcile::{Context, nodes::NodeState},
 };
 
@@ -30,6 +30,7 @@ impl Capacity {
 
         // Reading all shards for each of them is costly, so that is done only while it can matter.
         let mut shards = vec![(*observed.shard).clone()];
+        let mut desired = None;
         if let Some(jitsi) = &observed.model.jitsi
             && context.state.has_shortage(&observed.model.namespace, observed.now)
         {
@@ -37,13 +38,18 @@ impl Capacity {
             let all = reader.list(&api, &format!("{JITSI_LABEL}={jitsi}")).await?;
 
             let others = all.into_iter().filter_map(|shard| shard.0.ok());
+            let others = others.filter(|other| other.metadata.name != observed.shard.metadata.name);
             shards.extend(others.filter(|other| other.owner_references() == observed.shard.owner_references()));
+
+            if let OwnerState::Alive(owner) = observe::owner(reader, &observed.shard).await? {
+                desired = owner.desired_shards.and_then(|number| number.try_into().ok());
+            }
         }
 
         if Shortage::is_reported_by(&observed.shard, observed.now) {
             context.state.record_shortage(&observed.model.namespace, observed.now);
         }
-        Ok(Self { own, shortage: Shortage::of(&observed.shard, &shards, observed.now) })
+        Ok(Self { own, shortage: Shortage::of(&observed.shard, &shards, desired, observed.now) })
     }
 
     pub(super) fn of_bridges_or_jigasi(&self, observed: &GroupsState, kind: GroupKind) -> Allowance {

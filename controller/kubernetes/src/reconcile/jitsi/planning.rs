@@ -73,6 +73,23 @@ impl JitsiObservation {
         observed.has_outdated_login = observed.has_changed_login || may_have_changed_login;
     }
 
+    /// Returns the desired state of the shards. The surge is limited to the free ports, because a shard without a port
+    /// may never serve.
+    pub(super) fn wanted(&self, spares: Option<usize>) -> DesiredShards {
+        let shards = self.model.shards;
+        let ports = [self.daemon_set_ports(), self.model.sample.outside.as_ref().map(|outside| outside.ports)];
+        let free = ports.into_iter().flatten().map(|all| (all as usize).saturating_sub(shards + spares.unwrap_or(0)));
+
+        let surge = free.fold(self.model.max_surge.of(shards), usize::min).max(1);
+        DesiredShards { shards, spares, surge, at_once: !self.model.graceful_upgrade }
+    }
+
+    /// Returns the number of host ports that the shards' bridge DaemonSets share.
+    fn daemon_set_ports(&self) -> Option<u32> {
+        let bridges = &self.model.sample.bridges;
+        bridges.per_node.filter(|_| bridges.strategy == Strategy::Daemonset).map(i32::unsigned_abs)
+    }
+
     pub(super) fn plan(&self, wanted: DesiredShards, shards: &[Shard]) -> Plan {
         if self.model.paused {
             return Plan::default();
@@ -85,11 +102,8 @@ impl JitsiObservation {
         }
 
         let mut reserved = self.reserved_ordinals();
-        let bridges = &self.model.sample.bridges;
-        if let Some(ports) = bridges.per_node
-            && bridges.strategy == Strategy::Daemonset
-        {
-            reserve_colliding(&mut reserved, shards.iter().filter_map(|shard| shard.ordinal), ports.unsigned_abs());
+        if let Some(ports) = self.daemon_set_ports() {
+            reserve_colliding(&mut reserved, shards.iter().filter_map(|shard| shard.ordinal), ports);
         }
         shards::plan(wanted, shards, &reserved, proxy_wait)
     }
@@ -97,7 +111,7 @@ impl JitsiObservation {
     /// Returns the ordinals that a new shard must not get: those of all shards in the namespace, and those of deleted
     /// shards that have a pod stuck in termination. Such a pod keeps its name in use, and would join the new shard if
     /// its node came back.
-    fn reserved_ordinals(&self) -> BTreeSet<u32> {
+    pub(super) fn reserved_ordinals(&self) -> BTreeSet<u32> {
         let is_stuck = |pod: &PodView<'_>| match pod.node_name().and_then(|name| self.nodes.get(name)) {
             Some(node) => node.is_unreachable(),
             None => pod.0.metadata.deletion_timestamp.as_ref().is_some_and(|deadline| deadline.0 < self.now),

@@ -15,7 +15,7 @@ use crate::{
     capacity::{self, Allowance, Placement, Placements, Shortage},
     recorders::{self, Recorder},
     report::{Busy, Report},
-    scaling::{self, Basis, GroupModel, Measure, Options, Sample, Samples, ScalingInput, ScalingState, Step},
+    scaling::{self, Basis, GroupModel, Options, Sample, Samples, ScalingInput, ScalingState, Step},
     shards::{self, DesiredShards, NODE_UNREACHABLE, NewShard},
     verdict::ShardVerdict,
 };
@@ -35,6 +35,7 @@ struct Shard {
 
 pub(super) struct Controller {
     pub(super) wanted: usize,
+    pub(super) surge: usize,
     pub(super) template: u32,
     pub(super) bridges: GroupModel,
     pub(super) step: Step,
@@ -53,6 +54,7 @@ impl Controller {
         let model = scaling::testing::bridges();
         Self {
             wanted: 1,
+            surge: 1,
             template: 0,
             bridges: GroupModel { options: Options { min: 1, max: 20, ..model.options }, ..model },
             step: Step::Proportional,
@@ -101,7 +103,8 @@ impl Controller {
             self.write_status(index, cluster, people);
 
             let placements = self.shards[index].placements(cluster);
-            let shortage = Shortage::of(&self.resources[index], &self.resources, timestamp(cluster.now));
+            let shortage =
+                Shortage::of(&self.resources[index], &self.resources, Some(self.wanted), timestamp(cluster.now));
             if self.ignores_capacity {
                 self.shards[index].reconcile_recorders(cluster, Allowance::ALL);
                 self.reconcile_bridges(index, cluster, people, Allowance::ALL);
@@ -126,7 +129,7 @@ impl Controller {
         };
         let observed: Vec<_> = self.shards.iter().zip(&self.resources).map(observe).collect();
 
-        let wanted = DesiredShards { shards: self.wanted, ..DesiredShards::default() };
+        let wanted = DesiredShards { shards: self.wanted, surge: self.surge, ..DesiredShards::default() };
         let proxy_wait = self.proxy_waits_since.map(|since| Duration::from_secs(cluster.now.abs_diff(since)));
         let plan = shards::plan(wanted, &observed, &BTreeSet::new(), proxy_wait);
 
@@ -229,10 +232,7 @@ impl Controller {
         let shard = &mut self.shards[index];
         let now = timestamp(cluster.now);
 
-        let measure = match self.step {
-            Step::Fixed => Measure::Reported,
-            Step::Proportional => Measure::Participants { packet_capacity: Some(50_000.0) },
-        };
+        let measure = self.step.measure(Some(50_000.0));
         for pod in cluster.of(shard.uid, Kind::Bridge).filter(|pod| pod.is_running()) {
             let instance = pod.uid.to_string();
             let value = measure.load(&pod.process.report(now)).unwrap();

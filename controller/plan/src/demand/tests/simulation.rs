@@ -183,7 +183,11 @@ fn run(seed: u64, verbose: bool) -> Result<Counts, String> {
         let next =
             model.decide(written.as_ref().map(|last| (last.desired, &last.status)), &observed, &mut samples, time(now));
         let mut actions = plan(
-            DesiredShards { shards: next.desired.try_into().unwrap(), spares: Some(next.spares), at_once: false },
+            DesiredShards {
+                shards: next.desired.try_into().unwrap(),
+                spares: Some(next.spares),
+                ..DesiredShards::default()
+            },
             &observed,
             &[].into(),
             None,

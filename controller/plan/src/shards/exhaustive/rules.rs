@@ -1,6 +1,6 @@
 //! The rules that every state and every plan must satisfy.
 
-use super::world::{Node, Pods, Shard, Step, World};
+use super::world::{Node, Pods, Shard, Step, Template, World};
 
 /// A rule's description, and whether it holds.
 type Rule = (&'static str, bool);
@@ -24,6 +24,7 @@ pub(super) fn check(world: World, actions: &[Step], is_final: bool) -> Vec<Rule>
     }
     if is_controller_idle && !world.are_proxies_silent {
         rules.extend(of_verdicts(world));
+        rules.extend(of_surge(world));
     }
     if is_final && world.template.works() && !world.are_proxies_silent {
         rules.push(("the shards converge", has_converged(world)));
@@ -63,6 +64,7 @@ fn of_action(world: World, action: Step, after: World) -> Vec<Rule> {
         )],
         Step::Create { copy_of, .. } => vec![
             ("the surge is bounded", after.count(Shard::is_active) <= limit(world)),
+            ("an ordinary rollout keeps to its surge", copy_of.is_some() || keeps_to_surge(world, after)),
             (
                 "no withdrawn login is copied",
                 copy_of.is_none_or(|original| !is_withdrawn(world, world.shard(original))),
@@ -70,6 +72,17 @@ fn of_action(world: World, action: Step, after: World) -> Vec<Rule> {
         ],
         _ => Vec::new(),
     }
+}
+
+fn keeps_to_surge(world: World, after: World) -> bool {
+    let is_urgent = |shard: Shard| {
+        let is_unfit = shard.reported().pods == Pods::Lost || shard.reported().node != Node::Ready;
+        is_unfit || shard.template == Template::Refused || has_old_login(world, shard)
+    };
+    if world.count(is_urgent) > 0 || after.count(Shard::is_active) <= world.desired.into() {
+        return true;
+    }
+    after.count(|shard| !shard.standby) <= usize::from(world.desired + world.surge)
 }
 
 fn may_update(world: World, shard: Shard) -> bool {
@@ -146,6 +159,25 @@ fn of_verdicts(world: World) -> [Rule; 3] {
         ("a shard serves if any is able to", able == 0 || world.serving() > 0),
         ("no new room gets the old login once the new one serves", !new_login_serves || !uses_old_login),
         ("a stuck upgrade does not prevent the replacement of a lost shard", !needs_copies || has_copies),
+    ]
+}
+
+fn of_surge(world: World) -> [Rule; 2] {
+    let works = |shard: Shard| shard.pods == Pods::Up && shard.node == Node::Ready && shard.template.works();
+    let is_outdated = |shard: Shard| shard.is_active() && shard.template != world.template;
+    let can_go_on = world.count(|shard| !works(shard)) == 0 && world.count(is_outdated) > 0;
+    let is_surge_used = world.count(|_| true) >= usize::from(world.desired + world.surge);
+
+    let has_failed = |shard: Shard| shard.announced && matches!(shard.pods, Pods::Failing | Pods::Lost);
+    let failed = world.count(|shard| shard.is_active() && shard.template == world.template && has_failed(shard));
+    let can_return = |shard: Shard| {
+        shard.drain && shard.announced && !shard.deleting && works(shard) && !has_old_login(world, shard)
+    };
+    let lacks_at_most_one = world.serving() + 1 >= world.desired.into();
+
+    [
+        ("a rollout waits for a drain only when it has used its surge", !can_go_on || is_surge_used),
+        ("a failing version costs at most one shard", failed < 2 || lacks_at_most_one || world.count(can_return) == 0),
     ]
 }
 

@@ -18,6 +18,8 @@ pub(super) enum Disturbances {
     Upgrades,
     /// Upgrades and changes of the login, in a cluster that holds only the desired number of shards.
     FullCluster,
+    /// One upgrade, whose shards fail after they have served.
+    LateFailures,
     All,
 }
 
@@ -172,6 +174,7 @@ impl Step {
 pub(super) struct World {
     pub(super) desired: u8,
     pub(super) spares: Option<u8>,
+    pub(super) surge: u8,
     pub(super) template: Template,
     /// Whether the controller gets no response from any proxy.
     pub(super) are_proxies_silent: bool,
@@ -181,11 +184,11 @@ pub(super) struct World {
 }
 
 impl World {
-    pub(super) fn settled(desired: u8, spares: Option<u8>, disturbances: Disturbances) -> Self {
+    pub(super) fn settled(desired: u8, spares: Option<u8>, surge: u8, disturbances: Disturbances) -> Self {
         let added_bridges = if disturbances == Disturbances::Operations { 0 } else { 4 };
         let is_full = disturbances == Disturbances::FullCluster;
         let world = (0..desired + spares.unwrap_or(0)).fold(
-            Self { desired, spares, is_full, ..Self::default() },
+            Self { desired, spares, surge, is_full, ..Self::default() },
             |world, ordinal| {
                 world.with(ordinal, |new| Shard { pods: Pods::Up, standby: ordinal >= desired, ..new }.reconciled())
             },
@@ -194,7 +197,8 @@ impl World {
     }
 
     pub(super) fn wanted(self) -> DesiredShards {
-        DesiredShards { shards: self.desired.into(), spares: self.spares.map(usize::from), at_once: false }
+        let spares = self.spares.map(usize::from);
+        DesiredShards { shards: self.desired.into(), spares, surge: self.surge.into(), at_once: false }
     }
 
     pub(super) fn shards(self) -> impl Iterator<Item = (u8, Shard)> {
@@ -244,6 +248,12 @@ impl World {
     pub(super) fn disturbances(self, kind: Disturbances) -> Vec<Step> {
         if kind == Disturbances::FullCluster {
             return [Template::First, Template::Second, Template::NewLogin].map(Step::SetTemplate).into();
+        }
+
+        if kind == Disturbances::LateFailures {
+            let new = self.shards().filter(|(_, shard)| shard.template == Template::Second && shard.pods == Pods::Up);
+            let failures = new.map(|(ordinal, _)| Step::SetPods(ordinal, Pods::Failing));
+            return failures.chain([Step::SetTemplate(Template::Second)]).collect();
         }
 
         let mut steps = Vec::from([Template::First, Template::Second, Template::Broken].map(Step::SetTemplate));

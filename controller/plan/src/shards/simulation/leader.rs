@@ -51,7 +51,8 @@ impl World {
     pub(super) fn reconcile_jitsi(&mut self) -> Result<(), Retry> {
         let observed_state = self.view();
         let list: Vec<_> = observed_state.iter().map(|(ordinal, object)| self.observe(*ordinal, object)).collect();
-        let plan = plan(DesiredShards { shards: self.wanted, ..DesiredShards::default() }, &list, &[].into(), None);
+        let wanted = DesiredShards { shards: self.wanted, surge: self.surge, ..DesiredShards::default() };
+        let plan = plan(wanted, &list, &[].into(), None);
         for action in plan.actions {
             self.trace(|| format!("{action:?}"));
             let of = |name: &str| {
