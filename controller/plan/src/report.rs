@@ -21,6 +21,9 @@ pub struct Report {
     /// Number of conferences.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub conferences: Option<u64>,
+    /// The `allocatedCPU` of an instance that reports no participants. It only ranks machines for removal.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub allocated_cpu: Option<u64>,
     /// Whether drain mode is on. Jicofo then avoids the bridge for new conferences. Drain mode can be turned off again.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub drain: Option<bool>,

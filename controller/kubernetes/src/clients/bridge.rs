@@ -88,6 +88,7 @@ impl Stats {
             shutting_down: self.shutting_down,
             busy: None,
             session: None,
+            allocated_cpu: None,
             healthy: self.healthy,
             version: self.version,
         })
@@ -131,6 +132,7 @@ fn parse_metrics(page: &str) -> Result<Report, String> {
         shutting_down: flag("jitsi_jvb_shutting_down"),
         busy: None,
         session: None,
+        allocated_cpu: None,
         healthy: flag("jitsi_jvb_healthy"),
         version: None,
     })

@@ -191,7 +191,8 @@ fn surplus<'a>(
 
         let report = machine.report();
         let stress = report.and_then(|report| report.stress).map(f64::to_bits);
-        (!machine.reporting, by_state, report.and_then(users), stress, Reverse(machine.record.created))
+        let usage = report.and_then(|report| report.allocated_cpu.or(users(report)));
+        (!machine.reporting, by_state, usage, stress, Reverse(machine.record.created))
     });
 
     let (working, others): (Vec<&Machine<'_>>, Vec<_>) = present.into_iter().partition(|machine| machine.works());

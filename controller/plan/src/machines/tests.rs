@@ -374,3 +374,15 @@ fn protected_machine_is_not_selected() {
     group.run(1);
     assert_eq!(group.stopping(), ["a", "b"]);
 }
+
+#[test]
+fn machine_with_the_least_allocated_cpu_is_removed_first() {
+    let report = |cpu, connections| Report { allocated_cpu: Some(cpu), ..bridge(connections) };
+    let machines = [("a", report(900, 1)), ("b", report(200, 5)), ("c", report(500, 3))];
+    let mut group = Group::new(CLOUD, 3).with(true, &machines);
+    group.run(5);
+
+    group.set_desired(2);
+    group.run(2);
+    assert_eq!(group.stopping(), ["b"]);
+}

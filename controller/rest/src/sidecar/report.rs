@@ -184,6 +184,7 @@ fn stats(stats: &Value) -> Option<Report> {
         stress: stress.map(|stress| stress.min(1000.0)),
         endpoints,
         conferences: number("conferences"),
+        allocated_cpu: number("allocatedCPU").filter(|_| number("participants").is_none()),
         drain: switch("drain"),
         graceful_shutdown: switch("graceful_shutdown"),
         shutting_down: switch("shutting_down"),
@@ -276,7 +277,11 @@ mod tests {
     }
 
     #[test]
-    fn connections_count_only_if_participants_are_not_reported() {
+    fn allocated_cpu_and_connections_count_only_if_participants_are_not_reported() {
+        let cpu = |stats: Value| stats_report(stats).stats.unwrap().allocated_cpu;
+        assert_eq!(cpu(json!({"allocatedCPU": 900, "connections": 7})), Some(900));
+        assert_eq!(cpu(json!({"allocatedCPU": 900, "participants": 2})), None);
+
         let endpoints = |stats: Value| stats_report(stats).stats.unwrap().endpoints;
         assert_eq!(endpoints(json!({"stress_level": 0.1, "connections": 7})), Some(7));
         assert_eq!(endpoints(json!({"participants": 2, "connections": 7})), Some(2));
