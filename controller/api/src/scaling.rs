@@ -65,14 +65,14 @@ impl GroupKind {
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, KubeSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct ScalingSpec {
-    /// Number of instances to add in each scale-up. A value of 0 disables load-based scale-up. Defaults to 1. By
-    /// default, bridges scale in proportion to their load instead. They use fixed steps if you set a quantity, a number
-    /// of periods or `gracePeriod`, or if `spec.groups` has an entry for them.
+    /// Number of instances to add in each scale-up. A value of 0 disables load-based scale-up. For bridges, other
+    /// values need `scalingRule: fixedSteps`. Defaults to 1.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[x_kube(validation = schema::within("a number", 0..=1000))]
     pub scale_up_quantity: Option<i32>,
 
-    /// Number of instances to remove in each scale-down. A value of 0 disables load-based scale-down. Defaults to 1.
+    /// Number of instances to remove in each scale-down. A value of 0 disables load-based scale-down. For bridges,
+    /// other values need `scalingRule: fixedSteps`. Defaults to 1.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[x_kube(validation = schema::within("a number", 0..=1000))]
     pub scale_down_quantity: Option<i32>,
@@ -95,19 +95,20 @@ pub struct ScalingSpec {
     pub scale_period: Option<TimeText>,
 
     /// Number of consecutive evaluation periods in which the `scaleUpThreshold` condition must be met to trigger a
-    /// scale-up. Defaults to 2. Applies to bridges only if they use fixed steps (see `scaleUpQuantity`).
+    /// scale-up. Defaults to 2. Applies to bridges only with `scalingRule: fixedSteps`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[x_kube(validation = schema::within("a number", 1..=100))]
     pub scale_up_periods_count: Option<i32>,
 
     /// Number of consecutive evaluation periods in which the `scaleDownThreshold` condition must be met to trigger a
-    /// scale-down. Defaults to 4. Bridges that scale in proportion to their load wait for 20 periods.
+    /// scale-down. Defaults to 4. Without `scalingRule: fixedSteps`, bridges wait for 20 periods.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[x_kube(validation = schema::within("a number", 1..=100))]
     pub scale_down_periods_count: Option<i32>,
 
-    /// Cooldown period after a change to the desired count. Load-based scaling is paused, except that bridges and
-    /// recorders with default settings still scale up, and a load spike still activates spare shards. Defaults to `8m`.
+    /// Cooldown period after a change to the desired count. Load-based scaling is paused, except that bridges that
+    /// follow the load and recorders that keep spares still scale up, and a load spike still activates spare shards.
+    /// Defaults to `8m`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub grace_period: Option<TimeText>,
 

@@ -27,7 +27,8 @@ async fn bridges_scale_up_under_load_and_down_afterwards() {
     let scaling = json!({"scalePeriod": "20s", "scaleUpThreshold": 0.6, "scaleDownThreshold": 0.3, "scaleUpPeriodsCount": 2,
         "scaleDownPeriodsCount": 3, "gracePeriod": "1m"});
     let strategy = json!({"type": "autoscaled", "replicas": 1, "maxReplicas": 3});
-    let fixture = ShardFixture::start(json!({"jvb": {"strategy": strategy, "scaling": scaling}})).await;
+    let jvb = json!({"strategy": strategy, "scalingRule": "fixedSteps", "scaling": scaling});
+    let fixture = ShardFixture::start(json!({"jvb": jvb})).await;
     let controller = fixture.run("one").await;
     fixture.wait_active(&["alone-jvb-0"]).await;
     let bridges = &fixture.instances;

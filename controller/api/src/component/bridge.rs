@@ -75,9 +75,8 @@ pub struct BridgeSpec {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub scaling: Option<ScalingSpec>,
 
-    /// Rule by which the `autoscaled` strategy changes the number of bridges. `followLoad` adds as many as the load needs.
-    /// `fixedSteps` is the rule of jitsi-autoscaler. Defaults to `fixedSteps` if `scaling` or the shard's `groups` set
-    /// `gracePeriod`, or a field that ends in `Quantity` or `PeriodsCount`, and otherwise to `followLoad`.
+    /// Rule by which the `autoscaled` strategy changes the number of bridges. `followLoad` adds as many as the load
+    /// needs. `fixedSteps` is the rule of jitsi-autoscaler. Defaults to `followLoad`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(schema_with = "schema::optional_enum::<ScalingRule>")]
     pub scaling_rule: Option<ScalingRule>,

@@ -3,13 +3,14 @@
 
 use std::time::Duration;
 
-use controller_api::{
-    GroupKind, GroupSpec, JitsiShardSpec, ScalingRule, ScalingSpec, ScheduleSpec, TimeText, parse_time,
-};
-use controller_plan::scaling::{Basis, GroupModel, Measure, Options, Step};
+use controller_api::{BridgeSpec, GroupKind, GroupSpec, ScalingRule, ScalingSpec, ScheduleSpec, TimeText, parse_time};
+use controller_plan::scaling::{Basis, GroupModel, Options, Step};
 use jiff::Timestamp;
 
 use super::problems::Problems;
+
+const DEFAULT_UP_PERIODS: u32 = 2;
+const DEFAULT_DOWN_PERIODS: u32 = 4;
 
 /// The scaling settings of a component.
 pub struct GroupSettings<'a> {
@@ -79,8 +80,8 @@ pub fn group(component: &GroupSettings<'_>, overrides: Option<&GroupSpec>, probl
         up_threshold: pick!(scale_up_threshold).unwrap_or(up),
         down_threshold: pick!(scale_down_threshold).unwrap_or(down),
         period,
-        up_periods: count(pick!(scale_up_periods_count), 2),
-        down_periods: count(pick!(scale_down_periods_count), 4),
+        up_periods: count(pick!(scale_up_periods_count), DEFAULT_UP_PERIODS),
+        down_periods: count(pick!(scale_down_periods_count), DEFAULT_DOWN_PERIODS),
     };
 
     let ordered = match basis {
@@ -129,59 +130,34 @@ pub fn group(component: &GroupSettings<'_>, overrides: Option<&GroupSpec>, probl
     }
 }
 
-/// Returns the scaling settings of a shard's bridges, and those of its override.
-fn bridge_settings(spec: &JitsiShardSpec) -> impl Iterator<Item = &ScalingSpec> {
-    let own = spec.template.jvb.as_ref().and_then(|jvb| jvb.scaling.as_ref());
-    let overrides = spec.groups.iter().filter(|group| group.kind == GroupKind::Jvb);
-    own.into_iter().chain(overrides.filter_map(|group| group.scaling.as_ref()))
-}
+/// Returns the rule by which the bridges scale, and warns of settings that only the other rule has.
+pub(crate) fn bridge_step(jvb: &BridgeSpec, group: &GroupModel, problems: &mut Problems) -> Step {
+    if jvb.scaling_rule == Some(ScalingRule::FixedSteps) {
+        return Step::Fixed;
+    }
 
-/// Returns the rule for a shard's bridges. If the spec names none, settings that only jitsi-autoscaler's rule has select
-/// that rule.
-pub fn bridge_step(spec: &JitsiShardSpec) -> Step {
-    macro_rules! sets_pace {
+    macro_rules! sets_steps {
         ($options:expr) => {
-            [
-                $options.scale_up_quantity,
-                $options.scale_down_quantity,
-                $options.scale_up_periods_count,
-                $options.scale_down_periods_count,
-            ]
-            .iter()
-            .any(Option::is_some)
+            $options.scale_up_quantity.max($options.scale_down_quantity) > Some(0)
+                || $options.scale_up_periods_count.or($options.scale_down_periods_count).is_some()
         };
     }
+    let mut periods = group.schedule.iter().flat_map(|schedule| &schedule.periods);
+    // An override counts only if it differs from the defaults, which a client of the REST API reads and writes back.
+    let Options { up_quantity, down_quantity, up_periods, down_periods, .. } = group.options;
+    let has_steps = jvb.scaling.as_ref().is_some_and(|scaling| sets_steps!(scaling))
+        || periods.any(|period| sets_steps!(period.scaling_options))
+        || up_quantity.max(down_quantity) > 1
+        || (up_periods, down_periods) != (DEFAULT_UP_PERIODS, DEFAULT_DOWN_PERIODS);
 
-    let has_pace = bridge_settings(spec).any(|scaling| {
-        let mut periods = scaling.scheduled_scaling.iter().flat_map(|schedule| &schedule.periods);
-        sets_pace!(scaling)
-            || scaling.grace_period.is_some()
-            || periods.any(|period| sets_pace!(period.scaling_options))
-    });
-
-    match spec.template.jvb.as_ref().and_then(|jvb| jvb.scaling_rule) {
-        Some(ScalingRule::FixedSteps) => Step::Fixed,
-        None if has_pace => Step::Fixed,
-        Some(ScalingRule::FollowLoad) | None => Step::Proportional,
+    if has_steps && group.autoscale {
+        problems.warn(
+            "spec.jvb.scalingRule",
+            "the bridges follow the load, so their scaling quantities and numbers of periods have no effect; set this \
+             to 'fixedSteps', or remove those settings",
+        );
     }
-}
-
-/// Returns how the load of a shard's bridges is measured. An operator's thresholds apply to the reported stress, as they
-/// do in jitsi-autoscaler.
-pub fn bridge_measure(spec: &JitsiShardSpec, packet_capacity: Option<f64>) -> Measure {
-    let has_threshold = bridge_settings(spec).any(|scaling| {
-        let periods = scaling.scheduled_scaling.iter().flat_map(|schedule| &schedule.periods);
-        let mut options = periods.map(|period| &period.scaling_options);
-
-        scaling.scale_up_threshold.or(scaling.scale_down_threshold).is_some()
-            || options.any(|options| options.scale_up_threshold.or(options.scale_down_threshold).is_some())
-    });
-
-    if has_threshold || bridge_step(spec) == Step::Fixed {
-        Measure::Reported
-    } else {
-        Measure::Participants { packet_capacity }
-    }
+    Step::Proportional
 }
 
 fn group_path(kind: GroupKind) -> String {
@@ -238,9 +214,11 @@ fn schedule(
 
 #[cfg(test)]
 mod tests {
-    use serde_json::json;
+    use controller_api::JitsiShard;
+    use serde_json::{Value, json};
 
     use super::*;
+    use crate::validate::{self, Defaults};
 
     #[test]
     fn thresholds_may_be_equal_but_not_reversed() {
@@ -260,37 +238,37 @@ mod tests {
     }
 
     #[test]
-    fn named_rule_takes_precedence_over_the_settings() {
-        let step = |jvb| bridge_step(&serde_json::from_value(json!({"domain": "example.org", "jvb": jvb})).unwrap());
-
-        assert_eq!(step(json!({"scalingRule": "fixedSteps"})), Step::Fixed);
-        assert_eq!(step(json!({"scalingRule": "followLoad", "scaling": {"gracePeriod": "8m"}})), Step::Proportional);
-    }
-
-    #[test]
-    fn explicit_pace_selects_the_fixed_step_and_a_count_does_not() {
-        let step = |scaling, groups| {
-            let spec = json!({"domain": "example.org", "jvb": {"scaling": scaling}, "groups": groups});
-            bridge_step(&serde_json::from_value(spec).unwrap())
+    fn only_the_named_rule_selects_fixed_steps_and_unused_settings_are_reported() {
+        let resolve = |rule: Option<&str>, scaling: &Value, of_group: &Value| {
+            let jvb = json!({"strategy": {"type": "autoscaled"}, "scalingRule": rule, "scaling": scaling});
+            let spec = json!({"domain": "m.org", "jvb": jvb, "groups": [{"kind": "jvb", "scaling": of_group}]});
+            let shard = JitsiShard::new("alone", serde_json::from_value(spec).unwrap());
+            let model = validate::shard(&shard, &Defaults::default(), None).unwrap();
+            (model.bridges.step, model.warnings.iter().any(|warning| warning.path == "spec.jvb.scalingRule"))
         };
         let schedule = |options| {
             let period =
                 json!({"name": "a", "dayOfWeek": [1], "startHour": 8, "endHour": 9, "scalingOptions": options});
             json!({"scheduledScaling": {"enabled": true, "periods": [period]}})
         };
+        let defaults = json!({"scaleUpQuantity": 1, "scaleUpPeriodsCount": 2, "scaleDownPeriodsCount": 4});
 
-        for scaling in [json!(null), json!({"scaleUpThreshold": 0.5}), schedule(json!({"minDesired": 3}))] {
-            assert_eq!(
-                step(scaling.clone(), json!([{"kind": "jibri", "scaling": {"gracePeriod": "8m"}}])),
-                Step::Proportional
-            );
-            assert_eq!(step(scaling, json!([{"kind": "jvb", "minDesired": 3}])), Step::Proportional);
-        }
-        for scaling in
-            [json!({"scaleUpQuantity": 1}), json!({"gracePeriod": "8m"}), schedule(json!({"scaleDownQuantity": 0}))]
-        {
-            assert_eq!(step(scaling.clone(), json!([])), Step::Fixed);
-            assert_eq!(step(json!(null), json!([{"kind": "jvb", "scaling": scaling}])), Step::Fixed);
+        // The settings, and whether they are reported in `jvb.scaling` and in `groups`.
+        for (scaling, in_spec, in_group) in [
+            (Value::Null, false, false),
+            (json!({"gracePeriod": "8m", "scaleUpThreshold": 0.5}), false, false),
+            (json!({"scaleDownQuantity": 0}), false, false),
+            (schedule(json!({"minDesired": 3})), false, false),
+            (defaults, true, false),
+            (json!({"scaleDownQuantity": 2}), true, true),
+            (json!({"scaleDownPeriodsCount": 9}), true, true),
+            (schedule(json!({"scaleUpQuantity": 1})), true, true),
+        ] {
+            for rule in [None, Some("followLoad")] {
+                assert_eq!(resolve(rule, &scaling, &Value::Null), (Step::Proportional, in_spec), "{scaling}");
+                assert_eq!(resolve(rule, &Value::Null, &scaling), (Step::Proportional, in_group), "{scaling}");
+            }
+            assert_eq!(resolve(Some("fixedSteps"), &scaling, &scaling), (Step::Fixed, false), "{scaling}");
         }
     }
 

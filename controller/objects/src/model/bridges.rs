@@ -5,7 +5,7 @@ use std::{collections::BTreeMap, time::Duration};
 use controller_api::{BridgeServiceSpec, ExposureType, Failover, GroupKind, MoveEndpoints};
 use controller_plan::{
     bridges::Ports,
-    scaling::{Basis, GroupModel, Options},
+    scaling::{Basis, GroupModel, Options, Step},
 };
 
 use super::pod::PodModel;
@@ -54,6 +54,8 @@ pub struct BridgesModel {
     pub heap: u64,
     /// Scaling settings. Ignored for a DaemonSet.
     pub group: GroupModel,
+    /// The rule by which the load changes the number of bridges.
+    pub step: Step,
     /// Policy for moving participants off a draining bridge.
     pub move_endpoints: MoveEndpoints,
     /// Whether each bridge serves all shards of the Jitsi.
@@ -128,6 +130,7 @@ impl Default for BridgesModel {
             load_balancer_class: None,
             heap: 0,
             group,
+            step: Step::Proportional,
             move_endpoints: MoveEndpoints::default(),
             shared: false,
             deadline: Duration::ZERO,

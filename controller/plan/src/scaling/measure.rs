@@ -1,5 +1,6 @@
 //! Turns the report of a bridge or Jigasi instance into the load by which its group scales.
 
+use super::Step;
 use crate::report::Report;
 
 /// The most stress that one participant can cause. An instance that reports more measures something else, such as
@@ -19,6 +20,17 @@ pub enum Measure {
         /// The packets per second at which a bridge reports a stress of 1, if its stress is its packet rate.
         packet_capacity: Option<f64>,
     },
+}
+
+impl Step {
+    /// Returns how the load of bridges is measured under this rule.
+    #[must_use]
+    pub fn measure(self, packet_capacity: Option<f64>) -> Measure {
+        match self {
+            Self::Fixed => Measure::Reported,
+            Self::Proportional => Measure::Participants { packet_capacity },
+        }
+    }
 }
 
 impl Measure {

@@ -127,7 +127,12 @@ mod tests {
 
     /// Returns the next count of a group with `running` of its `desired` bridges. Those that report have had `stresses`
     /// for the last `seconds`, and 0.5 before.
-    fn next(step: Step, (desired, running): (i32, i32), stresses: &[f64], seconds: i64, has_grace: bool) -> i32 {
+    fn next(step: Step, size: (i32, i32), stresses: &[f64], seconds: i64, has_grace: bool) -> i32 {
+        next_with(bridges().options, step, size, stresses, seconds, has_grace)
+    }
+
+    fn next_with(options: Options, step: Step, size: (i32, i32), stresses: &[f64], seconds: i64, grace: bool) -> i32 {
+        let (desired, running) = size;
         let time = |second| Timestamp::from_second(second).unwrap();
         let mut samples = Vec::new();
         for age in (0..NOW).step_by(10) {
@@ -137,8 +142,8 @@ mod tests {
             }
         }
 
-        let model = &GroupModel { options: Options { min: 1, max: 20, ..bridges().options }, ..bridges() };
-        let grace_until = has_grace.then(|| time(NOW + 60));
+        let model = &GroupModel { options: Options { min: 1, max: 20, ..options }, ..bridges() };
+        let grace_until = grace.then(|| time(NOW + 60));
         let state = &ScalingState { desired: Some(desired), grace_until, ..ScalingState::default() };
         let busy = desired - running;
 
@@ -164,6 +169,15 @@ mod tests {
         ] {
             assert_eq!(next(Step::Proportional, size, stresses, seconds, has_grace), expected, "{case}");
         }
+    }
+
+    #[test]
+    fn quantity_of_zero_disables_only_its_direction() {
+        let counts = |up_quantity, down_quantity| {
+            let options = Options { up_quantity, down_quantity, ..bridges().options };
+            [0.8, 0.14].map(|stress| next_with(options, Step::Proportional, (4, 4), &[stress; 4], 1200, false))
+        };
+        assert_eq!([counts(0, 1), counts(1, 0)], [[4, 2], [6, 4]]);
     }
 
     #[test]

@@ -19,15 +19,19 @@ async fn desired_bridges(kit: &ShardFixture) -> i32 {
 }
 
 #[tokio::test(start_paused = true)]
-async fn empty_bridge_adds_none_unless_the_operator_has_set_a_threshold() {
+async fn bridges_follow_the_load_until_another_rule_is_named() {
     let kit = ShardFixture::with_leader(json!({"jvb": autoscaled()})).await;
+    let groups = json!([{"kind": "jvb", "scaling": {"scaleUpQuantity": 1}}]);
+    let scaling = json!({"gracePeriod": "1m", "scaleUpThreshold": 0.7});
+    kit.patch_spec(json!({"jvb": {"scaling": scaling}, "groups": groups})).await;
     kit.wait_active(&[BRIDGE]).await;
 
+    // Only jitsi-autoscaler's rule believes the stress of a bridge without participants.
     kit.instances.set(BRIDGE, |bridge| bridge.stress = 50.0);
-    sleep(3 * MINUTE).await;
+    sleep(5 * MINUTE).await;
     assert_eq!(desired_bridges(&kit).await, 1);
 
-    kit.patch_jvb(json!({"scaling": {"scaleUpThreshold": 0.7}})).await;
+    kit.patch_jvb(json!({"scalingRule": "fixedSteps"})).await;
     kit.eventually("the reported stress counts", async || desired_bridges(&kit).await > 1).await;
 }
 

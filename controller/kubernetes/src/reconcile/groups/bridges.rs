@@ -5,7 +5,6 @@ use std::time::Duration;
 use controller_api::{ExposureType, GroupKind, JITSI_LABEL, JitsiShard, MANAGER, SHARD_LABEL};
 use controller_objects::{
     build::{self, Component, InstanceSettings},
-    checks::scaling::{bridge_measure, bridge_step},
     model::Strategy,
 };
 use controller_plan::bridges::Rules;
@@ -63,8 +62,8 @@ pub(super) async fn group(reader: &Reader, observed: &GroupsState) -> Result<Opt
     Ok(Some(Group {
         kind: GroupKind::Jvb,
         scaling,
-        step: bridge_step(&observed.shard.spec),
-        measure: bridge_measure(&observed.shard.spec, build::packet_capacity(bridges)),
+        step: bridges.step,
+        measure: bridges.step.measure(build::packet_capacity(bridges)),
         user_annotations: bridges.pod.annotations.clone(),
         revision: build::bridge_revision(&observed.model),
         serves: served_shards(reader, observed).await?,

@@ -7,7 +7,7 @@ use crate::{
     checks::{
         input::{DEFAULT_SHUTDOWN_TIMEOUT, SpecInput, duration},
         problems::Problems,
-        strategy, syntax,
+        scaling, strategy, syntax,
     },
     model::{BridgesModel, JitsiModel, Strategy},
 };
@@ -84,6 +84,7 @@ pub(super) fn settings(input: &SpecInput<'_>, problems: &mut Problems) -> Bridge
         service_annotations: service.annotations,
         load_balancer_class: service.load_balancer_class,
         heap,
+        step: scaling::bridge_step(jvb, &group, problems),
         group,
         move_endpoints: jvb.move_endpoints.unwrap_or_default(),
         shared: jvb.shared,

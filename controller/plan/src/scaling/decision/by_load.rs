@@ -63,7 +63,10 @@ impl DecisionBuilder<'_> {
             return self.set_default_reason(|_| "the reported load allows no change within the bounds".to_owned());
         };
 
-        if by == ScaleCause::Up {
+        let quantity = if by == ScaleCause::Up { self.options.up_quantity } else { self.options.down_quantity };
+        if quantity == 0 {
+            return self.set_default_reason(|_| "unchanged: the scaling quantity is 0".to_owned());
+        } else if by == ScaleCause::Up {
             self.cancel_ramp();
         } else if let Some(until) = self.grace_until() {
             return self.set_default_reason(|_| format!("not scaling down before {until}"));
