@@ -8,6 +8,7 @@ pub(crate) mod pod;
 pub mod problems;
 pub(crate) mod quoting;
 pub mod scaling;
+pub(crate) mod size;
 pub(crate) mod strategy;
 pub(crate) mod syntax;
 pub mod variables;

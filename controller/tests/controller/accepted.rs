@@ -131,8 +131,11 @@ async fn objects_stored_under_first_crds_stay_intact_and_editable_after_upgrade(
     for definition in &first {
         apply(&client, definition, "jitsi", ApplyMode::Persist).await.unwrap();
     }
+    let variables: BTreeMap<_, _> = (0..6000).map(|number| (format!("A{number}"), "1")).collect();
+    let beyond_limit = json!({"apiVersion": "apps.jit.si/v1alpha1", "kind": "Jitsi", "metadata": {"name": "large"},
+        "spec": {"domain": "meet.example.org", "variables": variables}});
     let mut stored = Vec::new();
-    for mut sample in samples() {
+    for mut sample in samples().chain([beyond_limit]) {
         sample["metadata"]["namespace"] = json!("jitsi");
         let jitsi: Jitsi = serde_json::from_value(sample.clone()).unwrap();
         let jitsi_model = validate::jitsi(&jitsi, &Defaults::default(), None).unwrap();
@@ -163,6 +166,7 @@ async fn objects_stored_under_first_crds_stay_intact_and_editable_after_upgrade(
         assert!(is_subset(&before["spec"], &now["spec"]), "{before:#}\nbecame\n{now:#}");
         let mut changed = json!({"apiVersion": now["apiVersion"], "kind": now["kind"], "spec": before["spec"]});
         changed["metadata"] = json!({"name": now["metadata"]["name"], "annotations": {"example.org/touched": "yes"}});
+        changed["spec"]["paused"] = json!(true);
         apply(&client, &changed, "jitsi", ApplyMode::Persist).await.unwrap();
     }
 }

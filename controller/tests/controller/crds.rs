@@ -6,7 +6,7 @@ use std::{env, fs, path::PathBuf};
 use controller_api::Jitsi;
 use controller_kubernetes::crds;
 use serde_json::{Value, json};
-use testkit::{Cluster, Reply};
+use testkit::{Cluster, Reply, repository::assert_matches_golden_file};
 
 fn crd_directory() -> PathBuf {
     PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("../deploy/crds")
@@ -16,7 +16,8 @@ fn crd_directory() -> PathBuf {
 fn committed_crds_match_code() {
     for crd in crds::definitions() {
         let file = format!("{}.yaml", crd.spec.names.plural);
-        let generated = crds::document(&crd).unwrap();
+        // Helm 3 does not separate the files in the output of `helm show crds`.
+        let generated = format!("---\n{}", crds::document(&crd).unwrap());
         let bytes = serde_json::to_string(&crd).unwrap().len();
         assert!(bytes < 200_000, "{file}: {bytes} bytes; kubectl apply's annotation is limited to 262144");
         let path = crd_directory().join(&file);
@@ -30,6 +31,27 @@ fn committed_crds_match_code() {
             path.display()
         );
     }
+
+    // The chart's templates cannot read the CRDs, which are in a subchart that Helm may omit.
+    let jitsi = serde_json::to_value(&crds::definitions()[0]).unwrap();
+    let mut spec = shape(&jitsi["spec"]["versions"][0]["schema"]["openAPIV3Schema"]["properties"]["spec"]);
+    spec.sort_all_objects();
+    assert_matches_golden_file(&format!("{spec}\n"), &crd_directory().join("../helm/roompin/files/jitsi-spec.json"));
+}
+
+/// Reduces a schema to the names and types of its fields.
+fn shape(schema: &Value) -> Value {
+    let Some(keywords) = schema.as_object() else { return schema.clone() };
+    let kept = keywords.iter().filter_map(|(key, value)| {
+        let value = match key.as_str() {
+            "properties" => value.as_object()?.iter().map(|(name, field)| (name.clone(), shape(field))).collect(),
+            "additionalProperties" | "items" | "type" => shape(value),
+            "x-kubernetes-int-or-string" | "x-kubernetes-preserve-unknown-fields" => value.clone(),
+            _ => return None,
+        };
+        Some((key.clone(), value))
+    });
+    kept.collect()
 }
 
 #[test]
@@ -118,5 +140,29 @@ async fn validation_rules_reject_with_advice() {
         let refused = dry_run(&cluster, "Jitsi", name, &json!({"domain": "m.org"})).await;
         let message = refused.body["message"].as_str().unwrap_or_default();
         assert!(refused.code == 422 && message.contains("beginning with a letter"), "{name}: {refused:?}");
+    }
+}
+
+#[tokio::test]
+async fn oversized_strings_lists_and_maps_are_rejected() {
+    let cluster = Cluster::start(0).await;
+    let variables = |count| Value::from_iter((0..count).map(|number| (format!("A{number}"), "1")));
+    let long = "x".repeat(1_200_000);
+
+    for kind in ["Jitsi", "JitsiShard"] {
+        for (field, value, error) in [
+            ("variables", variables(20_000), "spec.variables: Too many"),
+            ("variables", json!({"A": long}), "spec.variables.A: Too long"),
+            ("trustedProxies", json!(vec!["10.0.0.1"; 20_000]), "spec.trustedProxies: Too many"),
+            ("jvb", json!({"env": [{"name": "A", "value": long}]}), "spec.jvb.env[0].value: Too long"),
+        ] {
+            let refused = dry_run(&cluster, kind, "meet", &json!({"domain": "m.org", field: value})).await;
+            let message = refused.body["message"].as_str().unwrap_or_default();
+            assert!(refused.code == 422 && message.contains(error), "{kind}, {error}: {} {message}", refused.code);
+        }
+
+        let mut largest = variables(4999);
+        largest["WEB_CONFIG_PREFIX"] = json!(long[..128 * 1024]);
+        dry_run(&cluster, kind, "meet", &json!({"domain": "m.org", "variables": largest})).await.ok();
     }
 }

@@ -44,6 +44,27 @@ fn resource_is_small_enough_for_the_stack_of_a_watcher() {
 }
 
 #[test]
+fn spec_that_cannot_be_stored_is_refused() {
+    for (field, values, advice) in [
+        ("variables", 8, "spec.variables: is the largest part of a spec of 801 KiB, but at most 768 KiB can be stored"),
+        ("commonAnnotations", 3, "spec.commonAnnotations: must not exceed 250 KiB in total"),
+    ] {
+        let errors = |values: usize| {
+            let entries: BTreeMap<_, _> = (0..values).map(|n| (format!("A{n}"), "x".repeat(100 * 1024))).collect();
+            let spec = json!({"domain": "m.org", field: entries});
+            let alone = JitsiShard::new("alone", serde_json::from_value(spec.clone()).unwrap());
+            let defaults = Defaults::default();
+            [jitsi(&from_spec(&spec), &defaults, None).err(), shard(&alone, &defaults, None).err()]
+        };
+
+        assert_eq!(errors(values - 1), [None, None]);
+        for error in errors(values).map(|invalid| invalid.unwrap().to_string()) {
+            assert!(error.starts_with(advice), "{error}");
+        }
+    }
+}
+
+#[test]
 fn defaults_are_resolved() {
     let model = model(&json!({ "domain": "meet.example.org" }));
     assert_eq!((model.shards, model.graceful_upgrade, model.paused), (1, true, false));

@@ -25,6 +25,9 @@ spec:
 The name of a Jitsi consists of at most 40 lower-case letters, digits and `-`, and starts with a letter. The name of a
 JitsiShard follows the same rules, but may be up to 44 characters long.
 
+Unless a field has a lower limit, a string has at most 131,072 characters, and a list or map at most 5,000 entries. A
+spec of more than 768 KiB is [invalid](controller.md#validation).
+
 Contents: [Jitsi spec](#jitsi-spec), [pod settings](#pod-settings), [Jitsi status](#jitsi-status),
 [JitsiShard spec](#jitsishard-spec), [JitsiShard status](#jitsishard-status).
 
@@ -49,7 +52,7 @@ fn kubernetes_type(field: &str, schema: &Value) -> Option<&'static str> {
         "affinity" => "Affinity",
         "ca" => "ConfigMapKeySelector",
         "conditions" => "Condition",
-        "controllerFrom" | "metricsFrom" => "NetworkPolicyPeer",
+        "controllerFrom" | "metricsFrom" | "webFrom" => "NetworkPolicyPeer",
         "env" => "EnvVar",
         "envFrom" => "EnvFromSource",
         "initContainers" => "Container",
@@ -129,6 +132,8 @@ impl Renderer {
             return self.object(path, schema, fields);
         } else if let Some(values) = schema["additionalProperties"]["type"].as_str() {
             format!("map of {values}")
+        } else if schema["x-kubernetes-int-or-string"] == true {
+            "integer or percentage".to_owned()
         } else if schema["format"] == "date-time" {
             "timestamp".to_owned()
         } else {
