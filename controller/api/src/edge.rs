@@ -176,4 +176,11 @@ pub struct NetworkPolicySpec {
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(schema_with = "schema::compact::<Vec<NetworkPolicyPeer>>")]
     pub controller_from: Vec<NetworkPolicyPeer>,
+
+    /// NetworkPolicy peers that may connect to the shards' web servers, in addition to the Jitsi's proxies and Jigasi.
+    /// If you run your own proxies, or if the proxies or Jigasi use the host network, any client may connect until you
+    /// set this field.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[schemars(schema_with = "schema::compact::<Vec<NetworkPolicyPeer>>")]
+    pub web_from: Vec<NetworkPolicyPeer>,
 }

@@ -10,7 +10,7 @@ use controller_api::ShardTemplate;
 use super::definition::Definition;
 use crate::{
     checks::{dependency::Dependency, input::SpecInput, problems::Problems},
-    model::{Component, ShardModel},
+    model::{Component, JitsiModel, ShardModel},
     resources::{
         input::ShardContext,
         object::Object,
@@ -40,8 +40,9 @@ impl Definition for Web {
 
     fn shard_wiring(&self, model: &ShardModel) -> Option<Wiring> {
         Some(Wiring {
-            // Allow any client, because proxies can run anywhere and the content is public.
-            listeners: vec![Listener::tcp(objects::HTTP_PORT, &[Client::Anyone])],
+            // The proxies of a standalone shard can run anywhere.
+            listeners: vec![listener(model, true)],
+            has_shared_policy: model.jitsi.is_some(),
             // Keep one web pod available, because the clients of an evicted pod need another one to resume their
             // sessions. So that a node can still be drained, the controller adds a replica for each web pod on a
             // cordoned node.
@@ -50,10 +51,32 @@ impl Definition for Web {
         })
     }
 
+    /// The policy belongs to the Jitsi, because it must follow the proxies at once, even on an outdated shard.
+    fn jitsi_wiring(&self, model: &JitsiModel) -> Option<Wiring> {
+        // The connections of a pod on the host network come from its node, which no pod selector matches.
+        let is_on_host = |component| model.overlays.uses_host_network(component);
+        let has_unknown_clients = model.edge.is_none()
+            || is_on_host(Component::Proxy)
+            || (model.sample.gateways.is_some() && is_on_host(Component::Jigasi));
+
+        Some(Wiring { listeners: vec![listener(&model.sample, has_unknown_clients)], ..Wiring::default() })
+    }
+
     fn shard_objects(&self, context: &ShardContext<'_>) -> Vec<Object> {
         let model = context.shard.model;
         vec![nginx::config_map(model), objects::service(model, context.state), objects::deployment(context.shard)]
     }
+}
+
+/// Returns the HTTP port, which admits anyone only if it has clients that neither the controller nor `webFrom` names.
+fn listener(model: &ShardModel, has_unknown_clients: bool) -> Listener {
+    if has_unknown_clients && model.network.as_ref().is_none_or(|network| network.web_from.is_empty()) {
+        return Listener::tcp(objects::HTTP_PORT, &[Client::Anyone]);
+    }
+
+    // Jigasi's outgoing calls go directly to its own shard. An outdated shard may still run a disabled Jigasi.
+    let clients = [Client::Pods(Component::Proxy), Client::Pods(Component::Jigasi), Client::WebPeers];
+    Listener::tcp(objects::HTTP_PORT, &clients)
 }
 
 #[cfg(test)]

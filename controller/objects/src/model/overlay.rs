@@ -24,3 +24,10 @@ pub struct Overlays {
     /// annotation derived from its number, so that a change replaces them.
     pub revisions: BTreeMap<String, i64>,
 }
+
+impl Overlays {
+    pub(crate) fn uses_host_network(&self, component: Component) -> bool {
+        let mut by_precedence = self.by_component.get(&component).into_iter().chain(&self.all_pods);
+        by_precedence.find_map(|overlay| overlay.patch.get("spec")?.get("hostNetwork")) == Some(&Value::Bool(true))
+    }
+}

@@ -41,7 +41,8 @@ pub(crate) fn for_shard(shard: &WiredShard<'_>, in_use: bool) -> Vec<Object> {
     let mut budgets = Vec::new();
     for (descriptor, wiring) in shard.enabled().filter(|(_, wiring)| !wiring.is_sidecar) {
         let target = || Target::in_shard(model, descriptor.component);
-        policies.extend(peers.as_ref().map(|peers| network_policy(target(), wiring, peers)));
+        let peers = peers.as_ref().filter(|_| !wiring.has_shared_policy);
+        policies.extend(peers.map(|peers| network_policy(target(), wiring, peers)));
         budgets.extend(wiring.budget.map(|budget| disruption_budget(target(), budget, in_use)));
     }
 
@@ -93,6 +94,7 @@ impl Peers<'_> {
         match client {
             Client::Controller => self.network.controller_from.clone(),
             Client::Prometheus if self.metrics => self.network.metrics_from.clone(),
+            Client::WebPeers => self.network.web_from.clone(),
             Client::Anyone | Client::Prometheus => Vec::new(),
             Client::Pods(component) => vec![pods(&component)],
             Client::XmppClients => {
@@ -181,7 +183,7 @@ mod tests {
 
     #[test]
     fn listener_without_clients_stays_closed() {
-        let network = NetworkModel { metrics_from: vec![NetworkPolicyPeer::default()], controller_from: Vec::new() };
+        let network = NetworkModel { metrics_from: vec![NetworkPolicyPeer::default()], ..NetworkModel::default() };
         let rule = |metrics| {
             let peers =
                 Peers { network: &network, metrics, xmpp_clients: &[], xmpp_networks: &[], pods: &|_| Labels::new() };

@@ -70,6 +70,8 @@ pub(crate) struct Wiring {
     pub(crate) serves_all_shards: bool,
     /// Whether the component runs in another component's pods, whose policies and monitor then apply to it.
     pub(crate) is_sidecar: bool,
+    /// Whether the Jitsi has one NetworkPolicy for these pods in all its shards, so that the shard has none.
+    pub(crate) has_shared_policy: bool,
 }
 
 /// A volume and its mounts in the main container.
@@ -114,6 +116,8 @@ pub(crate) enum Client {
     Controller,
     /// The peers in `networkPolicy.metricsFrom`, if metrics are enabled.
     Prometheus,
+    /// The peers in `networkPolicy.webFrom`.
+    WebPeers,
     /// The pods of a component in the same shard, or in the same Jitsi if the listener belongs to the Jitsi.
     Pods(Component),
     /// The pods of every enabled component of the shard that has an XMPP account.

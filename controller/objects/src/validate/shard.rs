@@ -15,7 +15,7 @@ use crate::{
         input::SpecInput,
         pod,
         problems::{Invalid, Problems},
-        quoting, syntax, variables,
+        quoting, size, syntax, variables,
     },
     components,
     model::{NetworkModel, Owner, ShardModel},
@@ -61,6 +61,11 @@ pub fn shard(shard: &JitsiShard, defaults: &Defaults, existing: Option<&Existing
         },
         &mut problems,
     );
+
+    // The spec of a Jitsi's shard is a little larger than the Jitsi's, which has been checked.
+    if model.jitsi.is_none() {
+        size::check(&shard.spec, &mut problems);
+    }
 
     model.overlays.revisions.clone_from(&shard.spec.reference_revisions);
     model.drain = shard.spec.drain;
@@ -210,6 +215,7 @@ pub(super) fn network(spec: Option<&NetworkPolicySpec>, defaults: &Defaults) -> 
             home,
             &[("app.kubernetes.io/name", "roompin"), ("app.kubernetes.io/component", "controller")],
         ),
+        web_from: spec.web_from.clone(),
     })
 }
 

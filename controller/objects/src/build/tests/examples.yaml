@@ -278,14 +278,27 @@
   NetworkPolicy meet-0-sip-jibri:
     spec:
       ingress: [{ports: [{port: 2222}], from: [{podSelector: {matchLabels: {app.kubernetes.io/component: controller}}}]}]
-  NetworkPolicy meet-0-web: {spec: {ingress: [{ports: [{port: 8000}], from: null}]}}
+  NetworkPolicy meet-0-web: null
+  NetworkPolicy meet-proxy:
+    spec:
+      ingress:
+      - {ports: [{port: 8080}], from: null}
+      - {ports: [{port: 7946}], from: [{podSelector: {matchLabels: {app.kubernetes.io/component: proxy}}}]}
+      - ports: [{port: 9090}]
+        from:
+        - {podSelector: {matchLabels: {app.kubernetes.io/component: controller}}}
+        - {podSelector: {matchLabels: {app.kubernetes.io/name: prometheus}}}
   # Prometheus could not connect.
   PodMonitor meet-0-jibri: null
+- why: the web servers stay open for a Jigasi whose connections come from its node
+  spec: {jigasi: {enabled: true, sipSecret: {name: sip}, podTemplate: {spec: {hostNetwork: true}}}}
+  NetworkPolicy meet-web: {spec: {ingress: [{ports: [{port: 8000}], from: null}]}}
 - why: without NetworkPolicies, recorders get a PodMonitor too
   spec: {metrics: true, jibri: {enabled: true}, networkPolicy: {enabled: false}, monitorLabels: {release: watch}}
   NetworkPolicy meet-0-prosody: null
   NetworkPolicy meet-0-jvb: null
   NetworkPolicy meet-proxy: null
+  NetworkPolicy meet-web: null
   # Prometheus can select monitors by their labels.
   PodMonitor meet-0-prosody: {metadata: {labels: {release: watch, app.kubernetes.io/managed-by: roompin-controller}}}
   PodMonitor meet-0-jicofo: {metadata: {labels: {release: watch}}}
