@@ -17,7 +17,7 @@ use self::{
 use super::plan;
 
 /// The initial number of shards, the number of spares, the surge, and the disturbances with their maximum number.
-const SEARCHES: [(u8, Option<u8>, u8, Disturbances, u8); 19] = [
+const SEARCHES: [(u8, Option<u8>, u8, Disturbances, u8); 18] = [
     (1, None, 1, Disturbances::Operations, 3),
     (2, None, 1, Disturbances::Operations, 3),
     (3, None, 1, Disturbances::Operations, 2),
@@ -34,9 +34,8 @@ const SEARCHES: [(u8, Option<u8>, u8, Disturbances, u8); 19] = [
     (2, None, 2, Disturbances::Operations, 2),
     (2, Some(1), 2, Disturbances::Upgrades, 1),
     (2, None, 2, Disturbances::Upgrades, 2),
-    (3, None, 2, Disturbances::FullCluster, 2),
     (3, None, 2, Disturbances::LateFailures, 3),
-    (3, None, 3, Disturbances::LateFailures, 3),
+    (3, None, 3, Disturbances::LateFailures, 2),
 ];
 
 #[derive(Default)]

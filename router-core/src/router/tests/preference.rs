@@ -114,7 +114,7 @@ fn only_evacuated_rooms_avoid_shards_that_await_their_replacement() {
             assert_eq!([page, Some(decide(&fixture, n, None).shard)], [Some(fixture.id(&proposed)); 2]);
             proposed
         };
-        Vec::from_iter(rooms.map(destination).collect::<std::collections::BTreeSet<_>>())
+        Vec::from_iter(rooms.map(destination).collect::<BTreeSet<_>>())
     };
 
     assert_eq!(destinations(0..20), ["new"]);

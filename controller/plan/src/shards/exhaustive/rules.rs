@@ -79,10 +79,11 @@ fn keeps_to_surge(world: World, after: World) -> bool {
         let is_unfit = shard.reported().pods == Pods::Lost || shard.reported().node != Node::Ready;
         is_unfit || shard.template == Template::Refused || has_old_login(world, shard)
     };
-    if world.count(is_urgent) > 0 || after.count(Shard::is_active) <= world.desired.into() {
+    let is_rolling_out = world.count(|shard| shard.is_active() && shard.template != world.template) > 0;
+    if !is_rolling_out || world.count(is_urgent) > 0 || after.count(Shard::is_active) <= world.desired.into() {
         return true;
     }
-    after.count(|shard| !shard.standby) <= usize::from(world.desired + world.surge)
+    after.count(|_| true) <= usize::from(world.desired + world.surge) + world.count(|shard| shard.standby)
 }
 
 fn may_update(world: World, shard: Shard) -> bool {
