@@ -65,7 +65,7 @@ fn gitops_proxies_render_reproducibly_and_need_only_the_documented_secret() {
 
     let keys: Vec<_> =
         secrets.iter().flat_map(|secret| items(&secret["items"])).map(|item| item["key"].as_str().unwrap()).collect();
-    let command = format!("create secret generic roompin-keys --from-file={}\n", keys.join(","));
+    let command = format!("for key in {}; do", keys.join(" "));
     assert!(read("docs/gitops.md").contains(&command), "{command}");
 }
 
@@ -144,6 +144,8 @@ async fn real_jitsi_helm_renders_a_shard_with_the_module_that_the_default_select
     let variables = &find("ConfigMap", "common")["data"];
     assert_shard_has_module(prosody, web, variables);
     assert_eq!(variables["ENABLE_XMPP_WEBSOCKET"], "true");
+    let key = mounted(web, "/config/nginx/site-confs/roompin.conf").1["subPath"].as_str().unwrap();
+    assert!(find("ConfigMap", "web-extrafiles")["data"][key].as_str().unwrap().contains("real_ip_header"));
 
     let client = prepare(&[]).await;
     for workload in workloads {
@@ -161,7 +163,7 @@ async fn real_jitsi_helm_renders_a_shard_with_the_module_that_the_default_select
 #[tokio::test]
 async fn on_call_role_reaches_only_the_proxies_ports_and_the_controllers_page() {
     let client = prepare(&[]).await;
-    for object in documents(&read("deploy/examples/on-call.yaml")) {
+    for object in example("on-call") {
         apply(&client, &object, "jitsi", ApplyMode::Persist).await.unwrap();
     }
 

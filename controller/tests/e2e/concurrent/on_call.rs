@@ -1,4 +1,4 @@
-//! On-call staff with the Role in `deploy/examples/on-call.yaml` read the status, and cannot change it.
+//! On-call staff with the Role in `deploy/helm/examples/on-call.yaml` read the status, and cannot change it.
 
 use std::{path::Path, process::Stdio};
 
@@ -50,7 +50,7 @@ async fn on_call_staff_read_the_status_and_change_nothing() {
          --set-json 'networkPolicy.metricsFrom={api_servers}'"
     ))
     .await;
-    site.kubectl("apply -f deploy/examples/on-call.yaml").await;
+    site.kubectl("apply -f deploy/helm/examples/on-call.yaml").await;
 
     check_proxy(&site, "meet-proxy-0", "meet-0").await;
     check_proxy(&site, "roompin-proxy-0", "inner").await;
