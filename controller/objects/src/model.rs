@@ -13,8 +13,8 @@ mod visitors;
 use std::{collections::BTreeMap, fmt, time::Duration};
 
 use controller_api::{
-    ExposureType, GROUP, GatewayParent, JITSI_LABEL, JitsiShardSpec, LdapSpec, ReconcileSettings, SHARD_LABEL,
-    ShardTemplate, TimeText, VERSION, write_time,
+    ExposureType, GROUP, GatewayParent, JITSI_LABEL, JitsiShardSpec, LdapSpec, MaxSurge, ReconcileSettings,
+    SHARD_LABEL, ShardTemplate, TimeText, VERSION, write_time,
 };
 use controller_plan::demand::Autoscaling;
 use k8s_openapi::{
@@ -117,12 +117,14 @@ pub struct WebModel {
 }
 
 /// Settings of the NetworkPolicies.
-#[derive(Clone, Debug, PartialEq)]
+#[derive(Clone, Debug, Default, PartialEq)]
 pub struct NetworkModel {
     /// Peers that may read metrics.
     pub metrics_from: Vec<NetworkPolicyPeer>,
     /// Peers that match the controller's pods.
     pub controller_from: Vec<NetworkPolicyPeer>,
+    /// Further peers that may connect to the web servers.
+    pub web_from: Vec<NetworkPolicyPeer>,
 }
 
 /// Desired state of one shard.
@@ -315,8 +317,10 @@ pub struct JitsiModel {
     pub template: ShardTemplate,
     /// Whether reconciliation is paused.
     pub paused: bool,
-    /// Whether shards are replaced one at a time instead of being restarted.
+    /// Whether shards are replaced instead of being restarted.
     pub graceful_upgrade: bool,
+    /// Maximum number of additional shards during a rollout.
+    pub max_surge: MaxSurge,
     /// Maximum duration of a shard's drain.
     pub drain_deadline: Duration,
     /// The proxies and their routes, or `None` if the user runs their own proxies.

@@ -16,7 +16,7 @@ use crate::{
         dependency::Existing,
         input::SpecInput,
         problems::{Invalid, Problems},
-        syntax,
+        size, syntax,
     },
     components,
     model::{JitsiModel, Owner},
@@ -52,6 +52,7 @@ pub fn jitsi(jitsi: &Jitsi, defaults: &Defaults, existing: Option<&Existing>) ->
     let owner = Owner::of(jitsi);
     let namespace = jitsi.namespace().unwrap_or_else(|| "default".to_owned());
     account::check(spec, &namespace, defaults, &mut problems);
+    size::check(spec, &mut problems);
 
     let mut sample = shard::template(
         &SpecInput { spec: &spec.template, groups: &[], defaults, existing },
@@ -78,6 +79,7 @@ pub fn jitsi(jitsi: &Jitsi, defaults: &Defaults, existing: Option<&Existing>) ->
         template: spec.template.clone(),
         paused,
         graceful_upgrade,
+        max_surge: spec.max_surge.unwrap_or_default(),
         drain_deadline,
         metrics: spec.template.metrics,
         network: shard::network(spec.template.network_policy.as_ref(), defaults),
