@@ -2,6 +2,7 @@
 
 mod import;
 mod machines;
+mod preview;
 mod recorders;
 
 use std::{ffi::OsString, io::Write, net::SocketAddr, path::PathBuf, process::ExitCode, time::Duration};
@@ -19,7 +20,7 @@ pub(crate) use self::recorders::Recorders;
 pub(crate) const EXIT_USAGE: u8 = 64;
 /// `EX_UNAVAILABLE` of sysexits.h: the controller cannot start, or one of its tasks has failed.
 pub(crate) const EXIT_UNAVAILABLE: u8 = 69;
-/// `EX_CONFIG` of sysexits.h: the groups file is invalid, so a restart will not help.
+/// `EX_CONFIG` of sysexits.h: an input file is invalid, so a restart will not help.
 pub(crate) const EXIT_CONFIG: u8 = 78;
 
 /// Text that follows the options in `--help`. clap wraps it at the terminal's width, so each line must fit into 80
@@ -65,6 +66,8 @@ enum Command {
     Run(Box<Run>),
     /// Print the Jitsi and JitsiShard CRDs as YAML, for use with kubectl apply --server-side.
     Crds,
+    /// Show which shards a change of a Jitsi would restart or replace, and whether it fits. Changes nothing.
+    Preview(preview::Preview),
     /// Convert Helm values or the .env file of docker-jitsi-meet into a Jitsi, and report on every setting.
     Import(controller_import::Import),
     /// Scale bridges, recorders and gateways on virtual machines, in place of jitsi-autoscaler. Needs no Kubernetes.
@@ -258,6 +261,7 @@ pub(crate) fn dispatch(
     match command {
         Command::Run(run) => serve(*run),
         Command::Machines(machines) => manage_machines(&machines),
+        Command::Preview(args) => args.run(out, err),
         Command::Import(args) => args.run(import::check, out, err),
         Command::Crds => match controller_kubernetes::crds::yaml() {
             Ok(yaml) => {
@@ -280,7 +284,7 @@ mod tests {
         let all = ["roompin-controller", "run"].iter().chain(args);
         Cli::try_parse_from(all).map(|cli| match cli.command {
             Command::Run(run) => *run,
-            Command::Crds | Command::Import(_) | Command::Machines(_) => panic!("expected the run subcommand"),
+            _ => panic!("expected the run subcommand"),
         })
     }
 

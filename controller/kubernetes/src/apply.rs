@@ -3,6 +3,7 @@
 pub(crate) mod drift;
 mod error;
 mod live;
+pub(crate) mod merge_patch;
 mod objects;
 pub mod ownership;
 mod write;

@@ -16,6 +16,7 @@ pub mod kube_client;
 pub mod lease;
 pub mod metrics;
 pub mod observe;
+pub mod preview;
 pub mod reconcile;
 pub mod rest;
 pub mod status;

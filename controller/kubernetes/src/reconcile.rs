@@ -34,6 +34,7 @@ pub use self::{
     shard::{reconcile as reconcile_shard, release_shards_if_terminating},
     triggers::changed_shards,
 };
+pub(crate) use self::{jitsi::preview::outlook as preview_jitsi, step::Step};
 
 /// Provides the name of a resource kind, for metric labels.
 pub trait Kind {

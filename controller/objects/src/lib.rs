@@ -11,7 +11,7 @@ pub mod components;
 pub mod contains;
 pub mod kinds;
 pub mod model;
-mod quantity;
+pub mod quantity;
 pub mod resources;
 pub mod validate;
 pub mod webhook;

@@ -37,7 +37,7 @@ pub(crate) fn same(live: &Value, desired: &Value) -> bool {
 }
 
 /// Parses a quantity into a number.
-pub(crate) fn amount(value: &Value) -> Option<f64> {
+pub fn amount(value: &Value) -> Option<f64> {
     let text = match value {
         Value::String(text) => text,
         Value::Number(number) => return number.as_f64(),

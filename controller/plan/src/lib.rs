@@ -2,6 +2,7 @@
 //!
 //! - [`demand`]: the number of shards that the load requires.
 //! - [`shards`]: which shards of a Jitsi to create, drain and delete.
+//! - [`forecast`]: the course of a whole rollout of shards.
 //! - [`verdict`]: whether the proxies send rooms to a shard.
 //! - [`drain`]: when a draining shard is empty and can be deleted.
 //! - [`shard`]: a shard's phase, the state it publishes to the proxies, and the changes that must be deferred.
@@ -25,6 +26,7 @@ pub mod capacity;
 pub mod cordon;
 pub mod demand;
 pub mod drain;
+pub mod forecast;
 #[allow(missing_docs, reason = "not part of the stable API, so fields with obvious names have no comment")]
 pub mod machines;
 pub mod recorders;

@@ -15,6 +15,7 @@ mod lease_simulation;
 mod machines;
 mod media;
 mod outside;
+mod preview;
 mod program;
 mod prosody_metrics;
 mod recorders;

@@ -28,8 +28,8 @@ pub(crate) struct Change {
     pub(crate) target: Target,
     owner: Option<Owner>,
     /// The existing object, or null.
-    live: Value,
-    desired: Value,
+    pub(crate) live: Value,
+    pub(crate) desired: Value,
     /// Whether the object's pods may carry calls.
     has_calls: bool,
 }
@@ -62,8 +62,13 @@ impl Change {
         Some(Self { target, owner, live, desired, has_calls: all.has_calls })
     }
 
-    fn is_new(&self) -> bool {
+    pub(crate) fn is_new(&self) -> bool {
         self.live.is_null()
+    }
+
+    /// Returns the object that the API server would store.
+    pub(crate) async fn dry_run(&self, client: &Client) -> Result<Value, Error> {
+        self.target.dry_run(client, &drift::request_body(&self.live, &self.desired)).await
     }
 
     async fn send(&self, client: &Client, leadership: &Leadership) -> Result<(), Error> {

@@ -8,7 +8,7 @@ use kube::{
 use serde::Serialize;
 use serde_json::{Value, json};
 
-use super::{Error, creating, drift, patching, write};
+use super::{Error, creating, drift, patching, read, write};
 use crate::lease::Leadership;
 
 /// The object that a write changes.
@@ -31,6 +31,13 @@ impl Target {
 
     pub(crate) fn api(&self, client: &Client) -> Api<DynamicObject> {
         Api::namespaced_with(client.clone(), &self.namespace, &self.resource)
+    }
+
+    /// Returns the object that the API server would store if the controller applied this document.
+    pub(super) async fn dry_run(&self, client: &Client, document: &Value) -> Result<Value, Error> {
+        let what = format!("apply {} {} in a dry run", self.resource.kind, self.name);
+        let params = PatchParams::apply(MANAGER).force().dry_run();
+        Ok(json!(read(&what, self.api(client).patch(&self.name, &params, &Patch::Apply(document))).await?))
     }
 }
 
@@ -56,13 +63,15 @@ pub(crate) struct Write {
     request: Request,
     /// The resourceVersion that the object must still have.
     pub(crate) version: Option<String>,
+    /// Replaces the grace period of a pod that is deleted, in seconds.
+    grace_period: Option<u32>,
     is_harmless: fn(&Error) -> bool,
 }
 
 impl Write {
     fn new(verb: &str, target: Target, request: Request) -> Self {
         let what = format!("{verb} {} {}", target.resource.kind, target.name);
-        Self { what, target, request, version: None, is_harmless: |_| false }
+        Self { what, target, request, version: None, grace_period: None, is_harmless: |_| false }
     }
 
     pub(crate) fn create<K: Resource<DynamicType = ()> + Serialize>(object: &K) -> Self {
@@ -106,6 +115,11 @@ impl Write {
         Self { version: meta.resource_version.clone(), ..self }
     }
 
+    /// Makes a deletion end the pod within this many seconds, even if it is already terminating.
+    pub(crate) fn within(self, seconds: u32) -> Self {
+        Self { grace_period: Some(seconds), ..self }
+    }
+
     /// Treats the errors that pass this test as success.
     pub(crate) fn ignoring(self, is_harmless: fn(&Error) -> bool) -> Self {
         Self { is_harmless, ..self }
@@ -117,6 +131,16 @@ impl Write {
             Err(error) if (self.is_harmless)(&error) => Ok(None),
             result => result,
         }
+    }
+
+    /// Returns the shard that the API server would store, if this write applies one.
+    pub(crate) async fn dry_run(&self, client: &Client) -> Result<Option<Value>, Error> {
+        let Request::ApplyShard(document) = &self.request else { return Ok(None) };
+        self.target.dry_run(client, document).await.map(Some)
+    }
+
+    pub(crate) fn is_deletion(&self) -> bool {
+        matches!(self.request, Request::Delete(_))
     }
 
     async fn request(&self, api: &Api<DynamicObject>, leadership: &Leadership) -> Result<Option<String>, Error> {
@@ -152,7 +176,8 @@ impl Write {
             }
             Request::Delete(preconditions) => {
                 let preconditions = Preconditions { resource_version: self.version.clone(), ..preconditions.clone() };
-                let params = DeleteParams::background().preconditions(preconditions);
+                let mut params = DeleteParams::background().preconditions(preconditions);
+                params.grace_period_seconds = self.grace_period;
                 write(leadership, what, api.delete(name, &params)).await?;
                 return Ok(None);
             }

@@ -33,7 +33,8 @@ impl Default for Ports {
 /// HTTP client that connects to pods by IP address.
 #[derive(Clone, Debug)]
 pub struct HttpPodClient {
-    client: Client,
+    /// `None` if every request fails.
+    client: Option<Client>,
     pub(super) ports: Ports,
     authorization: Option<HeaderValue>,
 }
@@ -55,7 +56,12 @@ impl HttpPodClient {
     pub fn with_ports(ports: Ports) -> Result<Self, reqwest::Error> {
         let client =
             Client::builder().timeout(REQUEST_TIMEOUT).no_proxy().redirect(Policy::none()).pool_max_idle_per_host(0);
-        Ok(Self { client: client.build()?, ports, authorization: None })
+        Ok(Self { client: Some(client.build()?), ports, authorization: None })
+    }
+
+    /// Creates a client that sends nothing. Outside the cluster, a pod's address may belong to another machine.
+    pub(crate) fn offline() -> Self {
+        Self { client: None, ports: Ports::default(), authorization: None }
     }
 
     /// Returns a client that sends this bearer token.
@@ -81,7 +87,7 @@ impl HttpPodClient {
             url.query_pairs_mut().extend_pairs(query);
         }
 
-        let mut request = self.client.request(method, url);
+        let mut request = self.client.as_ref().ok_or("pods are not polled")?.request(method, url);
         if let Some(value) = &self.authorization {
             request = request.header("authorization", value);
         }

@@ -1,6 +1,7 @@
 //! Reads objects for a reconcile, from the [`WatchCache`] or from the API server.
 
 use std::{
+    collections::BTreeMap,
     fmt::Debug,
     sync::{
         Arc,
@@ -9,7 +10,9 @@ use std::{
 };
 
 use kube::{Api, Client, Resource, ResourceExt, api::ListParams, core::NamespaceResourceScope};
+use parking_lot::Mutex;
 use serde::{Serialize, de::DeserializeOwned};
+use serde_json::Value;
 
 use super::cache::{WatchCache, plural};
 use crate::apply::{Error, read};
@@ -44,12 +47,20 @@ pub struct Reader {
     cache: Arc<WatchCache>,
     pub(crate) freshness: Freshness,
     is_cache_stale: AtomicBool,
+    /// The objects of a preview, by the plural name of their kind and by their name.
+    assumed: Mutex<BTreeMap<(String, String), Value>>,
 }
 
 impl Reader {
     #[must_use]
     pub fn new(client: Client, cache: Arc<WatchCache>, freshness: Freshness) -> Self {
-        Self { client, cache, freshness, is_cache_stale: AtomicBool::new(false) }
+        Self { client, cache, freshness, is_cache_stale: AtomicBool::new(false), assumed: Mutex::default() }
+    }
+
+    /// Makes [`Self::get`] return this object instead of the stored one.
+    pub(crate) fn assume(&self, plural: &str, object: Value) {
+        let name = object["metadata"]["name"].as_str().unwrap_or_default().to_owned();
+        self.assumed.lock().insert((plural.to_owned(), name), object);
     }
 
     pub(crate) fn is_fresh(&self) -> bool {
@@ -93,6 +104,9 @@ impl Reader {
     where
         K: Resource + Clone + DeserializeOwned + Serialize + Debug,
     {
+        if let Some(object) = self.assumed.lock().get(&(plural(api).to_owned(), name.to_owned())) {
+            return Ok(serde_json::from_value(object.clone()).ok());
+        }
         if let Some(object) = self.cache_for(api).and_then(|cache| cache.get(api, name)) {
             return Ok(Some(object));
         }

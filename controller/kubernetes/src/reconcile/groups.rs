@@ -17,6 +17,7 @@ mod group;
 mod jigasi;
 mod observe;
 mod pod_state;
+pub(super) mod preview;
 mod recorders;
 mod state;
 mod status;

@@ -50,7 +50,7 @@ pub(super) enum Found<K: Specified> {
 /// CRD schema accept arbitrary fields, and CRDs change between releases.
 pub(super) struct Malformed {
     resource: ObjectReference,
-    why: String,
+    pub(super) why: String,
     /// Reports the error in the status and an event, unless the status already has it.
     pub(super) report: Step,
 }

@@ -8,6 +8,7 @@ mod observe;
 mod outside;
 mod pads;
 mod planning;
+pub(super) mod preview;
 mod proxies;
 mod proxy_rollout;
 mod report;

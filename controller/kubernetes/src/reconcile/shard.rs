@@ -20,6 +20,7 @@ mod login;
 mod objects;
 mod observe;
 mod planning;
+pub(super) mod preview;
 mod recorders;
 mod report;
 mod rollout;

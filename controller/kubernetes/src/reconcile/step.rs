@@ -10,7 +10,7 @@ use crate::{
 };
 
 /// Something to do in the cluster.
-pub(super) enum Step {
+pub(crate) enum Step {
     Write(Box<Write>),
     /// Creates and updates objects.
     Apply(Vec<Change>),
@@ -67,6 +67,15 @@ impl Step {
             Self::Optional(step) => Some(step.required_freshness()),
         };
         highest.unwrap_or(Freshness::Cached)
+    }
+
+    /// Returns the steps that contain no others, in their order.
+    pub(crate) fn leaves(&self) -> Vec<&Self> {
+        match self {
+            Self::Sequence(steps) | Self::Independent(steps) => steps.iter().flat_map(Self::leaves).collect(),
+            Self::Optional(step) => step.leaves(),
+            _ => vec![self],
+        }
     }
 
     pub(super) fn has_writes(&self) -> bool {

@@ -20,7 +20,7 @@ use crate::support::TestController;
 const USER: &str = "access";
 
 /// Permissions that are required although this test does not use them.
-const EXPECTED_UNUSED: [(&str, &str); 7] = [
+const EXPECTED_UNUSED: [(&str, &str); 8] = [
     // The proxies' Role grants these permissions, and the creator of a Role must hold every permission that the Role
     // grants.
     ("get", "endpointslices"),
@@ -33,6 +33,8 @@ const EXPECTED_UNUSED: [(&str, &str); 7] = [
     // The controller fetches a recorder's pod if the recorder sends a report before the pod is cached, and before it
     // deletes a surplus recorder. Neither happens in this test.
     ("get", "pods"),
+    // The preview needs this.
+    ("list", "resourcequotas"),
 ];
 
 pub(super) fn collection(gvk: &GroupVersionKind) -> String {

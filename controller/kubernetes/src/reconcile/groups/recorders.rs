@@ -55,7 +55,7 @@ struct Mark {
 /// Result of planning one recorder group.
 pub(super) struct RecorderPlan {
     pub(super) kind: GroupKind,
-    found: Vec<Recorder>,
+    pub(super) found: Vec<Recorder>,
     marks: Vec<Mark>,
     actions: Vec<Action>,
     notes: Vec<Note>,

@@ -75,22 +75,11 @@ pub(super) fn decide(observed: Observed) -> JitsiDecision {
 impl JitsiObservation {
     fn decide(mut self, state: StateUpdate) -> JitsiUpdate {
         let adoption = self.adopt_shards();
-        self.fit_outside_ports();
-
-        let mut shards = self.shard_views();
-        let deferred = self.defer_new_services(&shards);
-        if !deferred.is_empty() {
-            shards = self.shard_views();
-        }
-
-        let scaled = self.autoscale(&shards);
-        if let Some(scaled) = &scaled {
-            self.model.shards = usize::try_from(scaled.desired).unwrap_or_default();
-        }
+        let (shards, deferred, scaled) = self.desired_shards();
         let spares = scaled.as_ref().map(|scaled| scaled.spares);
         let change = scaled.as_ref().and_then(|scaled| scaled.note.clone());
 
-        let wanted = DesiredShards { shards: self.model.shards, spares, at_once: !self.model.graceful_upgrade };
+        let wanted = self.wanted(spares);
         let mut plan = self.plan(wanted, &shards);
         self.defer_shards_with_turn(&mut plan, &shards);
 
@@ -141,6 +130,24 @@ impl JitsiObservation {
         }
     }
 
+    /// Completes the desired state. Returns the planner's view of the shards, the titles of the services that they do
+    /// not get yet, and the autoscaler's decision.
+    pub(super) fn desired_shards(&mut self) -> (Vec<Shard>, Vec<&'static str>, Option<demand::ShardCountDecision>) {
+        self.fit_outside_ports();
+
+        let mut shards = self.shard_views();
+        let deferred = self.defer_new_services(&shards);
+        if !deferred.is_empty() {
+            shards = self.shard_views();
+        }
+
+        let scaled = self.autoscale(&shards);
+        if let Some(scaled) = &scaled {
+            self.model.shards = usize::try_from(scaled.desired).unwrap_or_default();
+        }
+        (shards, deferred, scaled)
+    }
+
     /// Returns the autoscaler's decision, or `None` if autoscaling is disabled. A paused Jitsi keeps its previous
     /// decision.
     fn autoscale(&mut self, view: &[Shard]) -> Option<demand::ShardCountDecision> {
@@ -176,7 +183,7 @@ impl JitsiObservation {
         let both = vec![shared, actions];
 
         Step::Independent(vec![
-            self.mark_last_resorts(shards),
+            self.annotate_web_services(shards),
             claim,
             settings,
             if self.has_missing_services() { Step::Sequence(both) } else { Step::Independent(both) },

@@ -5,11 +5,11 @@ use controller_api::{JitsiShard, JitsiShardSpec};
 use controller_objects::{build::signalling_revision, validate};
 use controller_plan::shards::{Action, Plan};
 use kube::ResourceExt;
-use serde_json::{Map, Value, json};
+use serde_json::{Value, json};
 
 use super::observe::JitsiObservation;
 use crate::{
-    apply::{Target, Write},
+    apply::{Target, Write, merge_patch},
     reconcile::step::Step,
 };
 
@@ -36,7 +36,7 @@ impl JitsiObservation {
                 continue;
             }
 
-            let patch = json!({"spec": merge_patch(&current, &next)});
+            let patch = json!({"spec": merge_patch::between(&current, &next)});
             writes.push(Write::merge("patch", Target::of(shard), patch).unless_changed(&shard.metadata));
         }
         Step::independent(writes)
@@ -82,15 +82,4 @@ fn copy(fields: &[&str], from: &Value, to: &mut Value) {
             None => _ = to.as_object_mut().map(|to| to.remove(*field)),
         }
     }
-}
-
-/// Returns the JSON merge patch (RFC 7386) that turns `old` into `new`.
-fn merge_patch(old: &Value, new: &Value) -> Value {
-    if !old.is_object() || !new.is_object() {
-        return new.clone();
-    }
-
-    let fields = [old, new].into_iter().filter_map(Value::as_object).flat_map(Map::keys);
-    let changed = fields.filter(|field| old[field] != new[field]);
-    changed.map(|field| (field.clone(), merge_patch(&old[field], &new[field]))).collect()
 }
