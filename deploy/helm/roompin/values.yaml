@@ -31,8 +31,8 @@ commonLabels: {}
 extraObjects: []
 
 # A NetworkPolicy for each of `controller`, `proxy` and `machines` restricts incoming connections. Only a proxy's own
-# replicas can reach its port 7946. The ports of `proxy.config.haproxy` and `proxy.config.media` are open. The lists
-# below hold NetworkPolicy peers. A Jitsi resource has its own policies.
+# replicas can reach its port 7946 and `media.peers.port`. The ports in `haproxy.listen` and `media.listen` are open.
+# The lists below hold NetworkPolicy peers. A Jitsi resource has its own policies.
 networkPolicy:
   # Creates the policies.
   enabled: true

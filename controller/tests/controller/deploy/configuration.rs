@@ -65,6 +65,13 @@ fn helm_refuses_what_the_proxy_refuses_for_its_form() {
 }
 
 #[test]
+fn empty_sections_keep_the_defaults_of_the_chart() {
+    for config in ["{rooms: null, log: null, shards: null}", "rooms: {key_file: null}"] {
+        assert_eq!(render(&from_yaml(config)), render(&json!({})), "{config}");
+    }
+}
+
+#[test]
 fn examples_give_a_valid_configuration_unless_they_need_other_ports() {
     let files = released("full.yaml").into_iter().chain([file("deploy/examples/full.yaml")]);
     let complete = files.map(|path| (uncommented(&read(&path)), path));

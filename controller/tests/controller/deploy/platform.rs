@@ -59,7 +59,7 @@ fn proxies_may_read_only_what_they_watch_in_each_namespace() {
         shards: {kubernetes: [
             {selector: a}, {namespace: east, pod_label: shard}, {namespace: east}, {namespace: 20261226},
             {namespace: far, kubeconfig: far.yaml}]},
-        media: {bridges: {kubernetes: [{namespace: bridges}]}}}";
+        media: {bridges: {kubernetes: [{namespace: bridges}]}, peers: {selector: a, namespace: routers}}}";
     let objects = proxies(config, "");
 
     let mut readable = json!({});
@@ -79,6 +79,7 @@ fn proxies_may_read_only_what_they_watch_in_each_namespace() {
         "east": ["services", "pods", "endpointslices"],
         "20261226": ["services", "endpointslices"],
         "bridges": ["pods"],
+        "routers": ["pods"],
     });
     assert_eq!(readable, expected);
 
@@ -104,11 +105,12 @@ fn proxies_admit_each_client_only_to_its_ports() {
     let listeners = "config: {
         tls: {certificates: [{chain: a}]},
         haproxy: {name: a, table: b, peers: [{name: c}]},
-        media: {listen: '[::]:3478', bridges: {}}}";
+        media: {listen: '[::]:3478', bridges: {}, peers: {selector: a}}}";
     let (agent, ingress) = (json!([{"podSelector": {}}]), json!([{"ipBlock": {"cidr": "10.0.0.0/8"}}]));
     let objects = proxies(listeners, &format!("networkPolicy: {{metricsFrom: {agent}, clientsFrom: {ingress}}}"));
     let expected = json!({
-        "8080/TCP": ingress, "8443/TCP": ingress, "9090/TCP": agent, "7946/TCP": replicas, "1024/TCP": null, "3478/UDP": null,
+        "8080/TCP": ingress, "8443/TCP": ingress, "9090/TCP": agent, "7946/TCP": replicas,
+        "1024/TCP": null, "3478/UDP": null, "10001/UDP": replicas,
     });
     assert_eq!(admitted(&objects, "proxy").unwrap(), expected);
 }
@@ -117,18 +119,18 @@ fn proxies_admit_each_client_only_to_its_ports() {
 fn policies_never_open_an_unprotected_rest_api() {
     let operators = json!({"ipBlock": {"cidr": "10.0.0.0/8"}});
     for component in ["controller", "machines"] {
-        let ports = |protected: bool, peers: Value| {
+        let ports = |protected: &str, peers: Value| {
             let mut values = json!({"machines": {"enabled": true, "name": "a"}, "networkPolicy": {"restFrom": peers}});
             values[component]["rest"] = json!({"protected": protected});
             admitted(&template(&values.to_string(), &[]).unwrap(), component)
         };
 
-        let default = ports(true, json!([])).unwrap();
+        let default = ports("true", json!([])).unwrap();
         assert_eq!(default.get("3000/TCP"), Some(&Value::Null));
         assert!(default["9090/TCP"].to_string().contains("prometheus"), "{default}");
-        assert_eq!(ports(false, json!([])), None);
+        assert_eq!([ports("false", json!([])), ports("off", json!([]))], [None, None]);
 
-        let peers = &ports(false, json!([operators])).unwrap()["3000/TCP"];
+        let peers = &ports("false", json!([operators])).unwrap()["3000/TCP"];
         assert_eq!(peers[0], operators);
         assert_eq!(peers.to_string().contains("sip-jibri"), component == "controller", "{peers}");
     }

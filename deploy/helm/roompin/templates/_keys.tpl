@@ -33,7 +33,7 @@ and configuration is new. Without access to the cluster, no site is known to be 
 {{- $workload = $workload | default (lookup "apps/v1" "Deployment" $namespace $name) -}}
 {{- $site := $workload.spec | default (lookup "v1" "ConfigMap" $namespace $name).data -}}
 {{- $config := toJson (lookup "v1" "ConfigMap" $namespace $name).data -}}
-{{- if and $workload (contains "/secrets/room.key" $config) (not (dig "rooms" "key_file" "" .Values.proxy.config)) -}}
+{{- if and $workload (contains "/secrets/room.key" $config) (not (dig "rooms" "key_file" "" (include "roompin.proxySections" . | fromJson))) -}}
 {{- fail (printf "The proxies have the room key of proxy.existingSecret, and another key would discard the pins. Keep that value, or run `kubectl delete statefulset,deployment %s --ignore-not-found --cascade=foreground` while no meeting is running" $name) -}}
 {{- else if not $site -}}
 {{- include "roompin.hasCluster" . -}}

@@ -38,13 +38,20 @@
 {{- range $section, $default := dict "haproxy" 1024 "media" 10000 -}}
   {{- with index $config $section }}{{ $_ := set $ports $section (include "roompin.port" (.listen | default $default) | atoi) }}{{ end -}}
 {{- end -}}
+{{- $peers := dig "media" "peers" false $config -}}
+{{- if kindIs "map" $peers }}{{ $_ := set $ports "mediaPeers" ($peers.port | default 10001 | int) }}{{ end -}}
 {{- toJson $ports -}}
 {{- end -}}
 
 {{/* Returns the proxies' configuration file. Call with (dict "root" . "generatesRoomKey" BOOLEAN). */}}
 {{- define "roompin.proxyConfig" -}}
 {{- $p := .root.Values.proxy -}}
-{{- $given := $p.config | default dict -}}
+{{- $given := deepCopy ($p.config | default dict) -}}
+{{- /* An empty section or `key_file` would erase the chart's defaults, and with them the room key. */ -}}
+{{- range $section := list "log" "rooms" "shards" -}}
+  {{- if not (index $given $section) }}{{ $_ := unset $given $section }}{{ end -}}
+{{- end -}}
+{{- if and $given.rooms (not $given.rooms.key_file) }}{{ $_ := unset $given.rooms "key_file" }}{{ end -}}
 {{- $mesh := printf "%s-proxy-mesh.%s.svc:7946" (include "roompin.name" .root) .root.Release.Namespace -}}
 {{- $forced := dict
       "listen" "[::]:8080"
@@ -69,7 +76,7 @@
 {{- if not (or $shards.static $shards.dns $shards.kubernetes) -}}
   {{- $_ := set $default "shards" (dict "kubernetes" (list (dict "selector" "app.kubernetes.io/component=web"))) -}}
 {{- end -}}
-{{- $config := mergeOverwrite $default (deepCopy $given) $forced -}}
+{{- $config := mergeOverwrite $default $given $forced -}}
 {{- /* Only the volume is writable. */ -}}
 {{- if kindIs "map" $config.snapshot }}{{ $_ := set $config.snapshot "path" "/var/lib/roompin/pins" }}{{ end -}}
 {{- /* values.schema.json cannot require these fields, because other values can supply them. */ -}}

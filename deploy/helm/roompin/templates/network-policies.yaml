@@ -4,7 +4,7 @@
 {{- $values := index $.Values $component | default dict }}
 {{- $part := dict "root" $ "component" $component }}
 {{- /* Policies add up, so a rule for all clients would open an unprotected API that another policy has closed. */}}
-{{- $isUnprotected := and (eq (toString ($values.rest | default dict).protected) "false") (not $n.restFrom) }}
+{{- $isUnprotected := and (has (toString ($values.rest | default dict).protected | lower) (list "false" "off" "no" "f" "0")) (not $n.restFrom) }}
 {{- if and $values.enabled (ne (toString $n.enabled) "false") (not $isUnprotected) }}
 ---
 apiVersion: networking.k8s.io/v1
@@ -32,7 +32,11 @@ spec:
         {{- end }}
     {{- if eq $component "proxy" }}
     {{- $ports := include "roompin.proxyPorts" $ | fromJson }}
-    - ports: [{port: {{ $ports.mesh }}, protocol: TCP}]
+    - ports:
+        - {port: {{ $ports.mesh }}, protocol: TCP}
+        {{- with $ports.mediaPeers }}
+        - {port: {{ . }}, protocol: UDP}
+        {{- end }}
       from:
         - podSelector:
             matchLabels: {{- include "roompin.selector" $part | nindent 14 }}

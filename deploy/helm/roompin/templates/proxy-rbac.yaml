@@ -3,10 +3,12 @@
 {{- $part := dict "root" . "component" "proxy" }}
 {{- $account := printf "%s-proxy" (include "roompin.name" .) }}
 {{- $config := include "roompin.proxyConfig" (dict "root" . "generatesRoomKey" false) | fromYaml }}
-{{- $bridges := dig "media" "bridges" dict (include "roompin.proxySections" . | fromJson) | default dict }}
+{{- $media := (include "roompin.proxySections" . | fromJson).media | default dict }}
+{{- $pods := ($media.bridges | default dict).kubernetes | default list }}
+{{- if kindIs "map" $media.peers }}{{ $pods = append $pods $media.peers }}{{ end }}
 {{- /* The resources to read, by namespace. Pods can have secrets in their variables, so they are readable only if needed. */}}
 {{- $needs := dict }}
-{{- range $resource, $sources := dict "services" $config.shards.kubernetes "pods" $bridges.kubernetes }}
+{{- range $resource, $sources := dict "services" $config.shards.kubernetes "pods" $pods }}
 {{- range $source := $sources }}
 {{- $source = $source | default dict }}
 {{- if not $source.kubeconfig }}
