@@ -295,6 +295,8 @@ fn recording_ends_only_after_the_kubelet_has_deleted_its_images() {
     for (case, settings, outcome) in [
         ("a spare on a node with 16 %", "disk=20000 start=3200 images=5000 idle=30", "complete"),
         ("a new recorder on a node with 17 %", "disk=30000 start=5100 images=5000 idle=0", "complete"),
+        ("a new recorder on a large node with 16 %", "disk=100000 start=16000 images=5000 idle=0", "complete"),
+        ("too little space for the first 5 minutes", "disk=20000 start=3200 images=5000 idle=0", "ended"),
         ("a node without unused images", "disk=20000 start=3500 images=0 idle=30", "ended"),
         ("a small limit", "disk=20000 start=4100 images=0 idle=90 ROOMPIN_DISK_LIMIT=600", "ended"),
     ] {
