@@ -77,6 +77,15 @@ pub fn plan(desired: DesiredShards, shards: &[Shard], reserved: &BTreeSet<u32>, 
     plan
 }
 
+/// Returns whether a shard that needs no replacement serves for each shard that is out of service. Only then can those
+/// shards take all evacuated rooms. A node's deadline or an operator can empty a shard before it has a replacement.
+#[must_use]
+pub fn has_replacements(desired: DesiredShards, shards: &[Shard]) -> bool {
+    let leaving = shards.iter().filter(|shard| shard.is_leaving() || shard.is_refused);
+    let staying = shards.iter().filter(|shard| shard.health == Health::Serving && !shard.needs_replacement(desired));
+    leaving.count() <= staying.count()
+}
+
 fn create(
     plan: &mut Plan,
     desired: DesiredShards,

@@ -86,8 +86,8 @@ impl<'a> Selection<'a> {
         let missing = failed.min(desired.shards.saturating_sub(working));
 
         let able = ranked.iter().copied().filter(|shard| {
-            let can_stay = needs_fallback || !shard.interrupted;
-            !shard.active() && shard.health.works() && !shard.has_outdated_login && can_stay
+            let is_only_outdated = !shard.current && !shard.cordoned && !shard.retire;
+            !shard.active() && shard.health.works() && !shard.has_outdated_login && (needs_fallback || is_only_outdated)
         });
         self.fallbacks = able.take(missing.saturating_sub(1).max(needs_fallback.into())).collect();
         self.needs_fallback = needs_fallback;

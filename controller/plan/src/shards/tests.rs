@@ -133,6 +133,7 @@ fn surge_lets_drains_overlap_while_the_new_shards_work_and_fit() {
         (4, "0,old,drains 1,old,drains 2,old,drains 4,broken 5 6 7", ""),
         (4, "0,old,drains 1,old,drains 2,old,drains 4,broken 5,broken 6,broken 7", "Undrain(x-0), Undrain(x-1)"),
         (4, "0,old 1,old 2,old,drains 4,broken 5,broken 6,broken 7", ""),
+        (4, "0,old,cordoned,drains 1,broken 2,broken 3 4", ""),
     ] {
         let shards: Vec<_> = text.split(' ').map(shard).collect();
         let plan = planned(DesiredShards { shards: 4, surge, ..DesiredShards::default() }, &shards);
@@ -143,6 +144,15 @@ fn surge_lets_drains_overlap_while_the_new_shards_work_and_fit() {
     let wanted = DesiredShards { shards: 2, surge: 2, ..DesiredShards::default() };
     let with_proxy_wait = |wait| plan(wanted, &shards, &BTreeSet::new(), wait).actions.len();
     assert_eq!([None, Some(Duration::from_secs(600))].map(with_proxy_wait), [1, 0]);
+}
+
+#[test]
+fn evacuations_are_directed_only_while_each_leaving_shard_has_a_replacement() {
+    let wanted = DesiredShards { shards: 3, ..DesiredShards::default() };
+    let check = |text: &str| has_replacements(wanted, &text.split(' ').map(shard).collect::<Vec<_>>());
+
+    assert!(check("0,old 1,old 2,old,drains 3"));
+    assert!(!check("0,old 1,old,interrupted,drains 2,old,drains 3 4,starts"));
 }
 
 #[test]

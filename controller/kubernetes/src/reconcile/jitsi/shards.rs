@@ -5,7 +5,7 @@ use controller_api::{
     SHARD_LABEL, SIGNALLING_REVISION,
 };
 use controller_objects::build;
-use controller_plan::shards::{Action, DesiredShards, NewShard, Plan, Shard};
+use controller_plan::shards::{Action, DesiredShards, NewShard, Plan, Shard, has_replacements};
 use kube::{Resource, ResourceExt, api::ApiResource};
 use serde_json::{Value, json};
 
@@ -75,11 +75,13 @@ impl JitsiObservation {
     /// controller, and which it will replace, so that an evacuation avoids them.
     pub(super) fn annotate_web_services(&self, shards: &[Shard]) -> Step {
         let wanted = self.wanted(None);
+        let has_replacements = has_replacements(wanted, shards);
 
         Step::sequence(self.web_services.iter().filter_map(|service| {
             let shard = shards.iter().find(|shard| service.labels().get(SHARD_LABEL) == Some(&shard.name))?;
             let is_last_resort = (shard.drain || shard.standby) && !shard.deleting && !shard.has_outdated_login;
-            let marks = [(LAST_RESORT, is_last_resort), (AWAITS_REPLACEMENT, shard.needs_replacement(wanted))];
+            let is_avoided = has_replacements && shard.needs_replacement(wanted);
+            let marks = [(LAST_RESORT, is_last_resort), (AWAITS_REPLACEMENT, is_avoided)];
             if marks.iter().all(|(key, is_set)| *is_set == service.annotations().contains_key(*key)) {
                 return None;
             }

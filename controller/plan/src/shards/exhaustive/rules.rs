@@ -172,7 +172,8 @@ fn of_surge(world: World) -> [Rule; 2] {
     let has_failed = |shard: Shard| shard.announced && matches!(shard.pods, Pods::Failing | Pods::Lost);
     let failed = world.count(|shard| shard.is_active() && shard.template == world.template && has_failed(shard));
     let can_return = |shard: Shard| {
-        shard.drain && shard.announced && !shard.deleting && works(shard) && !has_old_login(world, shard)
+        let is_replaced = shard.drain && !shard.deleting && shard.template != world.template;
+        is_replaced && shard.announced && works(shard) && !has_old_login(world, shard)
     };
     let lacks_at_most_one = world.serving() + 1 >= world.desired.into();
 
