@@ -73,7 +73,8 @@ async fn replace_haproxy_as_administrator_of_one_namespace() {
     site.run(&format!("cat >values.yaml <<'END'\n{}\nEND", guide(&site, "proxy-values"))).await;
     let output = as_admin(&site, &guide(&site, "proxy-install")).await;
     assert!(output.contains("(2 of 2 shards ready, 2 replicas"), "{output}");
-    as_admin(&site, &guide(&site, "proxy-switch")).await;
+    let ingress = site.kubectl("get ingress -o name").await;
+    as_admin(&site, &guide(&site, "proxy-switch").replace("ingress meet", ingress.trim())).await;
 
     site.kubectl("delete service meet-proxy").await;
     let ingress = site.ingress().await;
