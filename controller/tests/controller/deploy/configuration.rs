@@ -46,7 +46,7 @@ fn helm_refuses_what_the_proxy_refuses_for_its_form() {
         ("rooms: {ttl: long}", "ttl"),
         ("rooms: {max_pins: 1M}", "max_pins"),
         ("rooms: {tenant_in_key: maybe}", "tenant_in_key"),
-        ("tunnels: {buffer_max_bytes: large}", "buffer_max_bytes"),
+        ("shard_module: {key_file: a, memory: large}", "memory"),
         ("log: {format: jsonl}", "format"),
         ("shards: {static: [{address: '10.0.0.1:80'}]}", "name"),
         ("jitsi: {path: /video}", "jitsi.domain"),
