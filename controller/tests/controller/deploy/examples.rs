@@ -134,7 +134,9 @@ async fn real_jitsi_helm_renders_a_shard_with_the_module_that_the_default_select
     let output = helm.output().unwrap();
     assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
 
-    let objects = documents(&String::from_utf8(output.stdout).unwrap());
+    // The chart writes octal numbers as in YAML 1.1.
+    let objects =
+        documents(&String::from_utf8(output.stdout).unwrap().replace("defaultMode: 0755", "defaultMode: 493"));
     let find = |kind: &str, part: &str| {
         let name = format!("shard-1-jitsi-meet-{part}");
         of_kind(&objects, kind).into_iter().find(|object| object["metadata"]["name"] == name).expect(part)
