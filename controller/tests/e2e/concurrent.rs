@@ -2,6 +2,8 @@
 //! shared.
 
 pub(crate) mod capture;
+mod namespace_admin;
+mod on_call;
 mod one_proxy;
 
 use std::{env, path::PathBuf};
@@ -15,19 +17,17 @@ use crate::{
 };
 
 const BRIDGES: &str = "app.kubernetes.io/component=jvb";
-const ROUTERS: &str = "app.kubernetes.io/component=media";
+pub(crate) const ROUTERS: &str = "app.kubernetes.io/component=media";
 
 pub(crate) fn exposure(exposure: &str, port: u16) -> Value {
     json!({ "jvb": { "exposure": exposure, "ports": { "udp": port } } })
 }
 
-fn router_behind_load_balancer(port: u16) -> Value {
+pub(crate) fn router_behind_load_balancer(port: u16) -> Value {
     json!({ "jvb": { "exposure": "router" }, "media": { "port": port } })
 }
 
-/// Returns a spec for scenarios that terminate media routers. The spec uses a node port because many load balancers
-/// redirect existing flows away from a terminating router: see `docs/media.md`.
-pub(crate) fn router_on_node_port(port: u16) -> Value {
+fn router_on_node_port(port: u16) -> Value {
     json!({ "jvb": { "exposure": "router" }, "media": { "port": port, "service": { "type": "NodePort" } } })
 }
 
@@ -52,8 +52,17 @@ async fn restart_proxies() {
 }
 
 #[tokio::test]
-async fn restart_routers() {
-    let site = Site::install("routers", router_on_node_port(30_001)).await;
+async fn restart_routers_behind_load_balancer() {
+    restart_routers("routers", router_behind_load_balancer(18_000)).await;
+}
+
+#[tokio::test]
+async fn restart_routers_behind_node_port() {
+    restart_routers("routers-node-port", router_on_node_port(30_001)).await;
+}
+
+async fn restart_routers(scenario: &str, spec: Value) {
+    let site = Site::install(scenario, spec).await;
     let call = Call::start(&site).await;
     let old = site.pods(ROUTERS).await;
 
@@ -227,6 +236,7 @@ async fn delete_namespace() {
 #[ignore = "needs the release's programs: make released"]
 async fn update_from_released() {
     let tree = PathBuf::from(env::var_os("ROOMPIN_RELEASED_TREE").expect("ROOMPIN_RELEASED_TREE"));
+    // The release's routers cannot take back a flow that a load balancer has moved.
     let site = Site::install_from(&tree, "--set image.tag=released", "released", router_on_node_port(30_002)).await;
     let call = Call::start(&site).await;
     let bridge = site.pod(&call.invite.bridge).await.unwrap();

@@ -198,7 +198,8 @@ async fn evicted_router_is_stopped_at_the_deadline_of_its_node() {
     kit.wait_ready(1).await;
     kit.nodes().stops_after("media", 120 * MINUTE);
 
-    let router = pods(&kit, "media").await.remove(0);
+    let routers = ListParams::default().labels("app.kubernetes.io/component=media");
+    let router = kit.pods().list(&routers).await.unwrap().items.remove(0);
     let grace = async || kit.pods().get_opt(&router.name_any()).await.unwrap()?.metadata.deletion_grace_period_seconds;
     cordon(&kit, &node(&router)).await;
     kit.pods().delete(&router.name_any(), &DeleteParams::default()).await.unwrap();
