@@ -2,6 +2,9 @@
 //! and the programs can parse the rendered configuration.
 
 mod chart;
+mod examples;
+mod configuration;
+mod platform;
 mod quick_start;
 mod release;
 mod render;
