@@ -93,8 +93,14 @@ fn examples_give_a_valid_configuration_unless_they_need_other_ports() {
 #[test]
 fn schema_accepts_every_spelling_that_the_proxy_accepts() {
     let full = from_yaml(&uncommented(&read("deploy/examples/full.yaml")));
-    assert!(is_valid(&full));
-    let pointers = scalars(&full, "");
+    let error_count = |config: &Value| check_without_files(&config.to_string()).0.len();
+    // Parsing only a field's own section is much faster. Errors about the missing sections do not count.
+    let fields = scalars(&full, "").into_iter().map(|pointer| {
+        let name = pointer.split('/').nth(1).unwrap();
+        let section = json!({"listen": full["listen"], name: full[name]});
+        (error_count(&section), section, pointer)
+    });
+    let fields: Vec<_> = fields.collect();
 
     let spellings = json!([
         null,
@@ -119,10 +125,10 @@ fn schema_accepts_every_spelling_that_the_proxy_accepts() {
     ]);
     for spelling in spellings.as_array().unwrap() {
         let mut all = full.clone();
-        for pointer in &pointers {
-            let mut one = full.clone();
+        for (errors, section, pointer) in &fields {
+            let mut one = section.clone();
             *one.pointer_mut(pointer).unwrap() = spelling.clone();
-            if is_valid(&one) {
+            if error_count(&one) == *errors {
                 *all.pointer_mut(pointer).unwrap() = spelling.clone();
             }
         }

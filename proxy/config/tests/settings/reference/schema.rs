@@ -6,8 +6,8 @@ use testkit::repository::{assert_matches_golden_file, file};
 
 /// Words that the reader accepts for `true` and `false`.
 const SWITCH_WORDS: [&str; 9] = ["true", "on", "yes", "enabled", "false", "off", "no", "disabled", "none"];
-/// Fields whose keywords are only examples.
-const OPEN_CHOICES: [&str; 2] = ["level", "min_version"];
+/// Fields that accept more than their keywords.
+const OPEN_CHOICES: [&str; 3] = ["level", "min_version", "send_proxy"];
 
 fn section_schema(manual: &Manual) -> Value {
     let properties: Map<_, _> = manual.0.iter().map(|entry| (entry.name.to_owned(), field_schema(entry))).collect();
