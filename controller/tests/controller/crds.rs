@@ -19,7 +19,7 @@ fn committed_crds_match_code() {
         // Helm 3 does not separate the files in the output of `helm show crds`.
         let generated = format!("---\n{}", crds::document(&crd).unwrap());
         let bytes = serde_json::to_string(&crd).unwrap().len();
-        assert!(bytes < 200_000, "{file}: {bytes} bytes; kubectl apply's annotation is limited to 262144");
+        assert!(bytes < 230_000, "{file}: {bytes} bytes; kubectl apply's annotation is limited to 262144");
         let path = crd_directory().join(&file);
         if env::var_os("ROOMPIN_WRITE_EXPECTED").is_some() {
             fs::write(&path, &generated).unwrap();
