@@ -419,15 +419,19 @@ spec:
                     ? self.spareShards : 0) <= self.maxShards'
               commonAnnotations:
                 additionalProperties:
+                  maxLength: 131072
                   type: string
                 description: Annotations for all generated objects except pods. Changing
                   them restarts nothing. For pods, use `podTemplate`.
+                maxProperties: 5000
                 type: object
               commonLabels:
                 additionalProperties:
+                  maxLength: 131072
                   type: string
                 description: Labels for all generated objects except pods. Changing
                   them restarts nothing. For pods, use `podTemplate`.
+                maxProperties: 5000
                 type: object
               disableDisruptionBudgets:
                 description: |-
@@ -437,8 +441,8 @@ spec:
               disableGracefulUpgrade:
                 description: |-
                   Applies changes to Prosody and Jicofo immediately, which interrupts running conferences. If false, the
-                  controller applies such changes by draining and replacing the shards one at a time. A standalone shard waits
-                  until it has no conferences. Defaults to false.
+                  controller applies such changes by draining and replacing the shards. A standalone shard waits until it has no
+                  conferences. Defaults to false.
                 type: boolean
               domain:
                 description: |-
@@ -493,16 +497,20 @@ spec:
                     items:
                       properties:
                         name:
+                          maxLength: 131072
                           type: string
                         value:
+                          maxLength: 131072
                           type: string
                         valueFrom:
                           properties:
                             configMapKeyRef:
                               properties:
                                 key:
+                                  maxLength: 131072
                                   type: string
                                 name:
+                                  maxLength: 131072
                                   type: string
                                 optional:
                                   type: boolean
@@ -513,8 +521,10 @@ spec:
                             fieldRef:
                               properties:
                                 apiVersion:
+                                  maxLength: 131072
                                   type: string
                                 fieldPath:
+                                  maxLength: 131072
                                   type: string
                               required:
                               - fieldPath
@@ -522,11 +532,13 @@ spec:
                             resourceFieldRef:
                               properties:
                                 containerName:
+                                  maxLength: 131072
                                   type: string
                                 divisor:
                                   nullable: true
                                   x-kubernetes-int-or-string: true
                                 resource:
+                                  maxLength: 131072
                                   type: string
                               required:
                               - resource
@@ -534,8 +546,10 @@ spec:
                             secretKeyRef:
                               properties:
                                 key:
+                                  maxLength: 131072
                                   type: string
                                 name:
+                                  maxLength: 131072
                                   type: string
                                 optional:
                                   type: boolean
@@ -547,6 +561,7 @@ spec:
                       required:
                       - name
                       type: object
+                    maxItems: 5000
                     type: array
                     x-kubernetes-list-map-keys:
                     - name
@@ -558,6 +573,7 @@ spec:
                         configMapRef:
                           properties:
                             name:
+                              maxLength: 131072
                               type: string
                             optional:
                               type: boolean
@@ -565,10 +581,12 @@ spec:
                           - name
                           type: object
                         prefix:
+                          maxLength: 131072
                           type: string
                         secretRef:
                           properties:
                             name:
+                              maxLength: 131072
                               type: string
                             optional:
                               type: boolean
@@ -576,9 +594,11 @@ spec:
                           - name
                           type: object
                       type: object
+                    maxItems: 5000
                     type: array
                   image:
                     description: As in spec.jvb.
+                    maxLength: 131072
                     nullable: true
                     type: string
                   imagePullPolicy:
@@ -594,11 +614,13 @@ spec:
                     items:
                       properties:
                         name:
+                          maxLength: 131072
                           type: string
                       required:
                       - name
                       type: object
                       x-kubernetes-preserve-unknown-fields: true
+                    maxItems: 5000
                     type: array
                     x-kubernetes-list-map-keys:
                     - name
@@ -615,18 +637,24 @@ spec:
                     type: string
                   nodeSelector:
                     additionalProperties:
+                      maxLength: 131072
                       type: string
                     description: As in spec.jvb.
+                    maxProperties: 5000
                     type: object
                   podAnnotations:
                     additionalProperties:
+                      maxLength: 131072
                       type: string
                     description: As in spec.jvb.
+                    maxProperties: 5000
                     type: object
                   podLabels:
                     additionalProperties:
+                      maxLength: 131072
                       type: string
                     description: As in spec.jvb.
+                    maxProperties: 5000
                     type: object
                   podTemplate:
                     description: As in spec.jvb.
@@ -636,6 +664,7 @@ spec:
                         properties:
                           annotations:
                             additionalProperties:
+                              maxLength: 131072
                               nullable: true
                               type: string
                             maxProperties: 256
@@ -646,6 +675,7 @@ spec:
                               rule: self.all(k, !k.matches('^([$]|apps[.]jit[.]si/|app[.]kubernetes[.]io/(name|instance|component|managed-by|part-of)$)'))
                           labels:
                             additionalProperties:
+                              maxLength: 131072
                               nullable: true
                               type: string
                             maxProperties: 256
@@ -661,6 +691,7 @@ spec:
                             items:
                               properties:
                                 $patch:
+                                  maxLength: 131072
                                   type: string
                                   x-kubernetes-validations:
                                   - message: 'a container cannot be deleted or replaced:
@@ -679,9 +710,11 @@ spec:
                             items:
                               type: object
                               x-kubernetes-preserve-unknown-fields: true
+                            maxItems: 5000
                             nullable: true
                             type: array
                           restartPolicy:
+                            maxLength: 131072
                             type: string
                             x-kubernetes-validations:
                             - message: 'the controller sets the pod''s restartPolicy:
@@ -691,6 +724,7 @@ spec:
                             items:
                               type: object
                               x-kubernetes-preserve-unknown-fields: true
+                            maxItems: 5000
                             nullable: true
                             type: array
                         type: object
@@ -699,6 +733,7 @@ spec:
                     x-kubernetes-map-type: atomic
                   priorityClassName:
                     description: As in spec.jvb.
+                    maxLength: 131072
                     nullable: true
                     type: string
                   resources:
@@ -708,20 +743,25 @@ spec:
                         items:
                           properties:
                             name:
+                              maxLength: 131072
                               type: string
                             request:
+                              maxLength: 131072
                               type: string
                           required:
                           - name
                           type: object
+                        maxItems: 5000
                         type: array
                       limits:
                         additionalProperties:
                           x-kubernetes-int-or-string: true
+                        maxProperties: 5000
                         type: object
                       requests:
                         additionalProperties:
                           x-kubernetes-int-or-string: true
+                        maxProperties: 5000
                         type: object
                     type: object
                   serviceAccountName:
@@ -738,17 +778,22 @@ spec:
                     items:
                       properties:
                         effect:
+                          maxLength: 131072
                           type: string
                         key:
+                          maxLength: 131072
                           type: string
                         operator:
+                          maxLength: 131072
                           type: string
                         tolerationSeconds:
                           format: int64
                           type: integer
                         value:
+                          maxLength: 131072
                           type: string
                       type: object
+                    maxItems: 5000
                     type: array
                   topologySpreadConstraints:
                     description: As in spec.jvb.
@@ -760,26 +805,35 @@ spec:
                               items:
                                 properties:
                                   key:
+                                    maxLength: 131072
                                     type: string
                                   operator:
+                                    maxLength: 131072
                                     type: string
                                   values:
                                     items:
+                                      maxLength: 131072
                                       type: string
+                                    maxItems: 5000
                                     type: array
                                 required:
                                 - key
                                 - operator
                                 type: object
+                              maxItems: 5000
                               type: array
                             matchLabels:
                               additionalProperties:
+                                maxLength: 131072
                                 type: string
+                              maxProperties: 5000
                               type: object
                           type: object
                         matchLabelKeys:
                           items:
+                            maxLength: 131072
                             type: string
+                          maxItems: 5000
                           type: array
                         maxSkew:
                           format: int32
@@ -788,41 +842,53 @@ spec:
                           format: int32
                           type: integer
                         nodeAffinityPolicy:
+                          maxLength: 131072
                           type: string
                         nodeTaintsPolicy:
+                          maxLength: 131072
                           type: string
                         topologyKey:
+                          maxLength: 131072
                           type: string
                         whenUnsatisfiable:
+                          maxLength: 131072
                           type: string
                       required:
                       - maxSkew
                       - topologyKey
                       - whenUnsatisfiable
                       type: object
+                    maxItems: 5000
                     type: array
                   volumeMounts:
                     description: As in spec.jvb.
                     items:
                       properties:
                         mountPath:
+                          maxLength: 131072
                           type: string
                         mountPropagation:
+                          maxLength: 131072
                           type: string
                         name:
+                          maxLength: 131072
                           type: string
                         readOnly:
                           type: boolean
                         recursiveReadOnly:
+                          maxLength: 131072
                           type: string
                         subPath:
+                          maxLength: 131072
                           type: string
                         subPathExpr:
+                          maxLength: 131072
                           type: string
                       required:
                       - mountPath
                       - name
                       type: object
+                    maxItems: 5000
                     type: array
                     x-kubernetes-list-map-keys:
                     - mountPath
@@ -832,11 +898,13 @@ spec:
                     items:
                       properties:
                         name:
+                          maxLength: 131072
                           type: string
                       required:
                       - name
                       type: object
                       x-kubernetes-preserve-unknown-fields: true
+                    maxItems: 5000
                     type: array
                     x-kubernetes-list-map-keys:
                     - name
@@ -863,8 +931,10 @@ spec:
                 properties:
                   annotations:
                     additionalProperties:
+                      maxLength: 131072
                       type: string
                     description: Annotations to add to the HTTPRoute.
+                    maxProperties: 5000
                     type: object
                   enabled:
                     description: Creates the HTTPRoute. Defaults to false.
@@ -915,6 +985,7 @@ spec:
                             rule: self >= 1 && self <= 65535
                         sectionName:
                           description: Name of the Gateway listener to attach to.
+                          maxLength: 131072
                           nullable: true
                           type: string
                       required:
@@ -945,12 +1016,14 @@ spec:
                     description: |-
                       Registry and repository prefix of the images. Defaults to `ghcr.io/jitsi`. You can change the default with the
                       controller's `--image-registry` flag.
+                    maxLength: 131072
                     nullable: true
                     type: string
                   tag:
                     description: |-
                       Tag to use for all Jitsi images. The tag must be `stable-11146-2` or later. Defaults to `stable-11509-1`. A
                       resource keeps its first default when the controller is updated, unless that has the flag `--image-tag`.
+                    maxLength: 131072
                     nullable: true
                     type: string
                 type: object
@@ -959,10 +1032,12 @@ spec:
                 items:
                   properties:
                     name:
+                      maxLength: 131072
                       type: string
                   required:
                   - name
                   type: object
+                maxItems: 5000
                 type: array
               ingress:
                 description: Settings for the Ingress that exposes the proxies.
@@ -970,14 +1045,17 @@ spec:
                 properties:
                   annotations:
                     additionalProperties:
+                      maxLength: 131072
                       type: string
                     description: |-
                       Additional annotations for the Ingress. They are merged with the built-in annotations, which set long WebSocket
                       timeouts for ingress-nginx.
+                    maxProperties: 5000
                     type: object
                   className:
                     description: Name of the IngressClass. If unset, the cluster's
                       default class applies.
+                    maxLength: 131072
                     nullable: true
                     type: string
                   enabled:
@@ -1037,6 +1115,7 @@ spec:
                         type: string
                       region:
                         description: Region used to sign requests. Defaults to `us-east-1`.
+                        maxLength: 131072
                         nullable: true
                         type: string
                       secret:
@@ -1044,6 +1123,7 @@ spec:
                           `ACCESS_KEY` and `SECRET_KEY` keys.
                         properties:
                           name:
+                            maxLength: 131072
                             type: string
                         required:
                         - name
@@ -1064,16 +1144,20 @@ spec:
                     items:
                       properties:
                         name:
+                          maxLength: 131072
                           type: string
                         value:
+                          maxLength: 131072
                           type: string
                         valueFrom:
                           properties:
                             configMapKeyRef:
                               properties:
                                 key:
+                                  maxLength: 131072
                                   type: string
                                 name:
+                                  maxLength: 131072
                                   type: string
                                 optional:
                                   type: boolean
@@ -1084,8 +1168,10 @@ spec:
                             fieldRef:
                               properties:
                                 apiVersion:
+                                  maxLength: 131072
                                   type: string
                                 fieldPath:
+                                  maxLength: 131072
                                   type: string
                               required:
                               - fieldPath
@@ -1093,11 +1179,13 @@ spec:
                             resourceFieldRef:
                               properties:
                                 containerName:
+                                  maxLength: 131072
                                   type: string
                                 divisor:
                                   nullable: true
                                   x-kubernetes-int-or-string: true
                                 resource:
+                                  maxLength: 131072
                                   type: string
                               required:
                               - resource
@@ -1105,8 +1193,10 @@ spec:
                             secretKeyRef:
                               properties:
                                 key:
+                                  maxLength: 131072
                                   type: string
                                 name:
+                                  maxLength: 131072
                                   type: string
                                 optional:
                                   type: boolean
@@ -1118,6 +1208,7 @@ spec:
                       required:
                       - name
                       type: object
+                    maxItems: 5000
                     type: array
                     x-kubernetes-list-map-keys:
                     - name
@@ -1129,6 +1220,7 @@ spec:
                         configMapRef:
                           properties:
                             name:
+                              maxLength: 131072
                               type: string
                             optional:
                               type: boolean
@@ -1136,10 +1228,12 @@ spec:
                           - name
                           type: object
                         prefix:
+                          maxLength: 131072
                           type: string
                         secretRef:
                           properties:
                             name:
+                              maxLength: 131072
                               type: string
                             optional:
                               type: boolean
@@ -1147,6 +1241,7 @@ spec:
                           - name
                           type: object
                       type: object
+                    maxItems: 5000
                     type: array
                   finalizeScriptCM:
                     description: |-
@@ -1154,12 +1249,14 @@ spec:
                       the recording's directory, and is repeated until it succeeds. The pod is then deleted with its files.
                     properties:
                       name:
+                        maxLength: 131072
                         type: string
                     required:
                     - name
                     type: object
                   image:
                     description: As in spec.jvb.
+                    maxLength: 131072
                     nullable: true
                     type: string
                   imagePullPolicy:
@@ -1175,11 +1272,13 @@ spec:
                     items:
                       properties:
                         name:
+                          maxLength: 131072
                           type: string
                       required:
                       - name
                       type: object
                       x-kubernetes-preserve-unknown-fields: true
+                    maxItems: 5000
                     type: array
                     x-kubernetes-list-map-keys:
                     - name
@@ -1196,18 +1295,24 @@ spec:
                       rule: self >= 0 && self <= 1000
                   nodeSelector:
                     additionalProperties:
+                      maxLength: 131072
                       type: string
                     description: As in spec.jvb.
+                    maxProperties: 5000
                     type: object
                   podAnnotations:
                     additionalProperties:
+                      maxLength: 131072
                       type: string
                     description: As in spec.jvb.
+                    maxProperties: 5000
                     type: object
                   podLabels:
                     additionalProperties:
+                      maxLength: 131072
                       type: string
                     description: As in spec.jvb.
+                    maxProperties: 5000
                     type: object
                   podTemplate:
                     description: As in spec.jvb.
@@ -1217,6 +1322,7 @@ spec:
                         properties:
                           annotations:
                             additionalProperties:
+                              maxLength: 131072
                               nullable: true
                               type: string
                             maxProperties: 256
@@ -1227,6 +1333,7 @@ spec:
                               rule: self.all(k, !k.matches('^([$]|apps[.]jit[.]si/|app[.]kubernetes[.]io/(name|instance|component|managed-by|part-of)$)'))
                           labels:
                             additionalProperties:
+                              maxLength: 131072
                               nullable: true
                               type: string
                             maxProperties: 256
@@ -1242,6 +1349,7 @@ spec:
                             items:
                               properties:
                                 $patch:
+                                  maxLength: 131072
                                   type: string
                                   x-kubernetes-validations:
                                   - message: 'a container cannot be deleted or replaced:
@@ -1260,9 +1368,11 @@ spec:
                             items:
                               type: object
                               x-kubernetes-preserve-unknown-fields: true
+                            maxItems: 5000
                             nullable: true
                             type: array
                           restartPolicy:
+                            maxLength: 131072
                             type: string
                             x-kubernetes-validations:
                             - message: 'the controller sets the pod''s restartPolicy:
@@ -1272,6 +1382,7 @@ spec:
                             items:
                               type: object
                               x-kubernetes-preserve-unknown-fields: true
+                            maxItems: 5000
                             nullable: true
                             type: array
                         type: object
@@ -1280,6 +1391,7 @@ spec:
                     x-kubernetes-map-type: atomic
                   priorityClassName:
                     description: As in spec.jvb.
+                    maxLength: 131072
                     nullable: true
                     type: string
                   recordingDeadline:
@@ -1309,20 +1421,25 @@ spec:
                         items:
                           properties:
                             name:
+                              maxLength: 131072
                               type: string
                             request:
+                              maxLength: 131072
                               type: string
                           required:
                           - name
                           type: object
+                        maxItems: 5000
                         type: array
                       limits:
                         additionalProperties:
                           x-kubernetes-int-or-string: true
+                        maxProperties: 5000
                         type: object
                       requests:
                         additionalProperties:
                           x-kubernetes-int-or-string: true
+                        maxProperties: 5000
                         type: object
                     type: object
                   scaling:
@@ -1598,17 +1715,22 @@ spec:
                     items:
                       properties:
                         effect:
+                          maxLength: 131072
                           type: string
                         key:
+                          maxLength: 131072
                           type: string
                         operator:
+                          maxLength: 131072
                           type: string
                         tolerationSeconds:
                           format: int64
                           type: integer
                         value:
+                          maxLength: 131072
                           type: string
                       type: object
+                    maxItems: 5000
                     type: array
                   topologySpreadConstraints:
                     description: As in spec.jvb.
@@ -1620,26 +1742,35 @@ spec:
                               items:
                                 properties:
                                   key:
+                                    maxLength: 131072
                                     type: string
                                   operator:
+                                    maxLength: 131072
                                     type: string
                                   values:
                                     items:
+                                      maxLength: 131072
                                       type: string
+                                    maxItems: 5000
                                     type: array
                                 required:
                                 - key
                                 - operator
                                 type: object
+                              maxItems: 5000
                               type: array
                             matchLabels:
                               additionalProperties:
+                                maxLength: 131072
                                 type: string
+                              maxProperties: 5000
                               type: object
                           type: object
                         matchLabelKeys:
                           items:
+                            maxLength: 131072
                             type: string
+                          maxItems: 5000
                           type: array
                         maxSkew:
                           format: int32
@@ -1648,41 +1779,53 @@ spec:
                           format: int32
                           type: integer
                         nodeAffinityPolicy:
+                          maxLength: 131072
                           type: string
                         nodeTaintsPolicy:
+                          maxLength: 131072
                           type: string
                         topologyKey:
+                          maxLength: 131072
                           type: string
                         whenUnsatisfiable:
+                          maxLength: 131072
                           type: string
                       required:
                       - maxSkew
                       - topologyKey
                       - whenUnsatisfiable
                       type: object
+                    maxItems: 5000
                     type: array
                   volumeMounts:
                     description: As in spec.jvb.
                     items:
                       properties:
                         mountPath:
+                          maxLength: 131072
                           type: string
                         mountPropagation:
+                          maxLength: 131072
                           type: string
                         name:
+                          maxLength: 131072
                           type: string
                         readOnly:
                           type: boolean
                         recursiveReadOnly:
+                          maxLength: 131072
                           type: string
                         subPath:
+                          maxLength: 131072
                           type: string
                         subPathExpr:
+                          maxLength: 131072
                           type: string
                       required:
                       - mountPath
                       - name
                       type: object
+                    maxItems: 5000
                     type: array
                     x-kubernetes-list-map-keys:
                     - mountPath
@@ -1692,11 +1835,13 @@ spec:
                     items:
                       properties:
                         name:
+                          maxLength: 131072
                           type: string
                       required:
                       - name
                       type: object
                       x-kubernetes-preserve-unknown-fields: true
+                    maxItems: 5000
                     type: array
                     x-kubernetes-list-map-keys:
                     - name
@@ -1726,16 +1871,20 @@ spec:
                     items:
                       properties:
                         name:
+                          maxLength: 131072
                           type: string
                         value:
+                          maxLength: 131072
                           type: string
                         valueFrom:
                           properties:
                             configMapKeyRef:
                               properties:
                                 key:
+                                  maxLength: 131072
                                   type: string
                                 name:
+                                  maxLength: 131072
                                   type: string
                                 optional:
                                   type: boolean
@@ -1746,8 +1895,10 @@ spec:
                             fieldRef:
                               properties:
                                 apiVersion:
+                                  maxLength: 131072
                                   type: string
                                 fieldPath:
+                                  maxLength: 131072
                                   type: string
                               required:
                               - fieldPath
@@ -1755,11 +1906,13 @@ spec:
                             resourceFieldRef:
                               properties:
                                 containerName:
+                                  maxLength: 131072
                                   type: string
                                 divisor:
                                   nullable: true
                                   x-kubernetes-int-or-string: true
                                 resource:
+                                  maxLength: 131072
                                   type: string
                               required:
                               - resource
@@ -1767,8 +1920,10 @@ spec:
                             secretKeyRef:
                               properties:
                                 key:
+                                  maxLength: 131072
                                   type: string
                                 name:
+                                  maxLength: 131072
                                   type: string
                                 optional:
                                   type: boolean
@@ -1780,6 +1935,7 @@ spec:
                       required:
                       - name
                       type: object
+                    maxItems: 5000
                     type: array
                     x-kubernetes-list-map-keys:
                     - name
@@ -1791,6 +1947,7 @@ spec:
                         configMapRef:
                           properties:
                             name:
+                              maxLength: 131072
                               type: string
                             optional:
                               type: boolean
@@ -1798,10 +1955,12 @@ spec:
                           - name
                           type: object
                         prefix:
+                          maxLength: 131072
                           type: string
                         secretRef:
                           properties:
                             name:
+                              maxLength: 131072
                               type: string
                             optional:
                               type: boolean
@@ -1809,9 +1968,11 @@ spec:
                           - name
                           type: object
                       type: object
+                    maxItems: 5000
                     type: array
                   image:
                     description: As in spec.jvb.
+                    maxLength: 131072
                     nullable: true
                     type: string
                   imagePullPolicy:
@@ -1827,29 +1988,37 @@ spec:
                     items:
                       properties:
                         name:
+                          maxLength: 131072
                           type: string
                       required:
                       - name
                       type: object
                       x-kubernetes-preserve-unknown-fields: true
+                    maxItems: 5000
                     type: array
                     x-kubernetes-list-map-keys:
                     - name
                     x-kubernetes-list-type: map
                   nodeSelector:
                     additionalProperties:
+                      maxLength: 131072
                       type: string
                     description: As in spec.jvb.
+                    maxProperties: 5000
                     type: object
                   podAnnotations:
                     additionalProperties:
+                      maxLength: 131072
                       type: string
                     description: As in spec.jvb.
+                    maxProperties: 5000
                     type: object
                   podLabels:
                     additionalProperties:
+                      maxLength: 131072
                       type: string
                     description: As in spec.jvb.
+                    maxProperties: 5000
                     type: object
                   podTemplate:
                     description: As in spec.jvb.
@@ -1859,6 +2028,7 @@ spec:
                         properties:
                           annotations:
                             additionalProperties:
+                              maxLength: 131072
                               nullable: true
                               type: string
                             maxProperties: 256
@@ -1869,6 +2039,7 @@ spec:
                               rule: self.all(k, !k.matches('^([$]|apps[.]jit[.]si/|app[.]kubernetes[.]io/(name|instance|component|managed-by|part-of)$)'))
                           labels:
                             additionalProperties:
+                              maxLength: 131072
                               nullable: true
                               type: string
                             maxProperties: 256
@@ -1884,6 +2055,7 @@ spec:
                             items:
                               properties:
                                 $patch:
+                                  maxLength: 131072
                                   type: string
                                   x-kubernetes-validations:
                                   - message: 'a container cannot be deleted or replaced:
@@ -1902,9 +2074,11 @@ spec:
                             items:
                               type: object
                               x-kubernetes-preserve-unknown-fields: true
+                            maxItems: 5000
                             nullable: true
                             type: array
                           restartPolicy:
+                            maxLength: 131072
                             type: string
                             x-kubernetes-validations:
                             - message: 'the controller sets the pod''s restartPolicy:
@@ -1914,6 +2088,7 @@ spec:
                             items:
                               type: object
                               x-kubernetes-preserve-unknown-fields: true
+                            maxItems: 5000
                             nullable: true
                             type: array
                         type: object
@@ -1922,6 +2097,7 @@ spec:
                     x-kubernetes-map-type: atomic
                   priorityClassName:
                     description: As in spec.jvb.
+                    maxLength: 131072
                     nullable: true
                     type: string
                   resources:
@@ -1931,20 +2107,25 @@ spec:
                         items:
                           properties:
                             name:
+                              maxLength: 131072
                               type: string
                             request:
+                              maxLength: 131072
                               type: string
                           required:
                           - name
                           type: object
+                        maxItems: 5000
                         type: array
                       limits:
                         additionalProperties:
                           x-kubernetes-int-or-string: true
+                        maxProperties: 5000
                         type: object
                       requests:
                         additionalProperties:
                           x-kubernetes-int-or-string: true
+                        maxProperties: 5000
                         type: object
                     type: object
                   serviceAccountName:
@@ -1961,17 +2142,22 @@ spec:
                     items:
                       properties:
                         effect:
+                          maxLength: 131072
                           type: string
                         key:
+                          maxLength: 131072
                           type: string
                         operator:
+                          maxLength: 131072
                           type: string
                         tolerationSeconds:
                           format: int64
                           type: integer
                         value:
+                          maxLength: 131072
                           type: string
                       type: object
+                    maxItems: 5000
                     type: array
                   topologySpreadConstraints:
                     description: As in spec.jvb.
@@ -1983,26 +2169,35 @@ spec:
                               items:
                                 properties:
                                   key:
+                                    maxLength: 131072
                                     type: string
                                   operator:
+                                    maxLength: 131072
                                     type: string
                                   values:
                                     items:
+                                      maxLength: 131072
                                       type: string
+                                    maxItems: 5000
                                     type: array
                                 required:
                                 - key
                                 - operator
                                 type: object
+                              maxItems: 5000
                               type: array
                             matchLabels:
                               additionalProperties:
+                                maxLength: 131072
                                 type: string
+                              maxProperties: 5000
                               type: object
                           type: object
                         matchLabelKeys:
                           items:
+                            maxLength: 131072
                             type: string
+                          maxItems: 5000
                           type: array
                         maxSkew:
                           format: int32
@@ -2011,41 +2206,53 @@ spec:
                           format: int32
                           type: integer
                         nodeAffinityPolicy:
+                          maxLength: 131072
                           type: string
                         nodeTaintsPolicy:
+                          maxLength: 131072
                           type: string
                         topologyKey:
+                          maxLength: 131072
                           type: string
                         whenUnsatisfiable:
+                          maxLength: 131072
                           type: string
                       required:
                       - maxSkew
                       - topologyKey
                       - whenUnsatisfiable
                       type: object
+                    maxItems: 5000
                     type: array
                   volumeMounts:
                     description: As in spec.jvb.
                     items:
                       properties:
                         mountPath:
+                          maxLength: 131072
                           type: string
                         mountPropagation:
+                          maxLength: 131072
                           type: string
                         name:
+                          maxLength: 131072
                           type: string
                         readOnly:
                           type: boolean
                         recursiveReadOnly:
+                          maxLength: 131072
                           type: string
                         subPath:
+                          maxLength: 131072
                           type: string
                         subPathExpr:
+                          maxLength: 131072
                           type: string
                       required:
                       - mountPath
                       - name
                       type: object
+                    maxItems: 5000
                     type: array
                     x-kubernetes-list-map-keys:
                     - mountPath
@@ -2055,11 +2262,13 @@ spec:
                     items:
                       properties:
                         name:
+                          maxLength: 131072
                           type: string
                       required:
                       - name
                       type: object
                       x-kubernetes-preserve-unknown-fields: true
+                    maxItems: 5000
                     type: array
                     x-kubernetes-list-map-keys:
                     - name
@@ -2085,16 +2294,20 @@ spec:
                     items:
                       properties:
                         name:
+                          maxLength: 131072
                           type: string
                         value:
+                          maxLength: 131072
                           type: string
                         valueFrom:
                           properties:
                             configMapKeyRef:
                               properties:
                                 key:
+                                  maxLength: 131072
                                   type: string
                                 name:
+                                  maxLength: 131072
                                   type: string
                                 optional:
                                   type: boolean
@@ -2105,8 +2318,10 @@ spec:
                             fieldRef:
                               properties:
                                 apiVersion:
+                                  maxLength: 131072
                                   type: string
                                 fieldPath:
+                                  maxLength: 131072
                                   type: string
                               required:
                               - fieldPath
@@ -2114,11 +2329,13 @@ spec:
                             resourceFieldRef:
                               properties:
                                 containerName:
+                                  maxLength: 131072
                                   type: string
                                 divisor:
                                   nullable: true
                                   x-kubernetes-int-or-string: true
                                 resource:
+                                  maxLength: 131072
                                   type: string
                               required:
                               - resource
@@ -2126,8 +2343,10 @@ spec:
                             secretKeyRef:
                               properties:
                                 key:
+                                  maxLength: 131072
                                   type: string
                                 name:
+                                  maxLength: 131072
                                   type: string
                                 optional:
                                   type: boolean
@@ -2139,6 +2358,7 @@ spec:
                       required:
                       - name
                       type: object
+                    maxItems: 5000
                     type: array
                     x-kubernetes-list-map-keys:
                     - name
@@ -2150,6 +2370,7 @@ spec:
                         configMapRef:
                           properties:
                             name:
+                              maxLength: 131072
                               type: string
                             optional:
                               type: boolean
@@ -2157,10 +2378,12 @@ spec:
                           - name
                           type: object
                         prefix:
+                          maxLength: 131072
                           type: string
                         secretRef:
                           properties:
                             name:
+                              maxLength: 131072
                               type: string
                             optional:
                               type: boolean
@@ -2168,6 +2391,7 @@ spec:
                           - name
                           type: object
                       type: object
+                    maxItems: 5000
                     type: array
                   gracefulShutdownTimeout:
                     description: Maximum time that a draining or terminating Jigasi
@@ -2181,6 +2405,7 @@ spec:
                       rule: self.matches('^([0-9]{1,6}(s|m|h|d))+$')
                   image:
                     description: As in spec.jvb.
+                    maxLength: 131072
                     nullable: true
                     type: string
                   imagePullPolicy:
@@ -2196,29 +2421,37 @@ spec:
                     items:
                       properties:
                         name:
+                          maxLength: 131072
                           type: string
                       required:
                       - name
                       type: object
                       x-kubernetes-preserve-unknown-fields: true
+                    maxItems: 5000
                     type: array
                     x-kubernetes-list-map-keys:
                     - name
                     x-kubernetes-list-type: map
                   nodeSelector:
                     additionalProperties:
+                      maxLength: 131072
                       type: string
                     description: As in spec.jvb.
+                    maxProperties: 5000
                     type: object
                   podAnnotations:
                     additionalProperties:
+                      maxLength: 131072
                       type: string
                     description: As in spec.jvb.
+                    maxProperties: 5000
                     type: object
                   podLabels:
                     additionalProperties:
+                      maxLength: 131072
                       type: string
                     description: As in spec.jvb.
+                    maxProperties: 5000
                     type: object
                   podTemplate:
                     description: As in spec.jvb.
@@ -2228,6 +2461,7 @@ spec:
                         properties:
                           annotations:
                             additionalProperties:
+                              maxLength: 131072
                               nullable: true
                               type: string
                             maxProperties: 256
@@ -2238,6 +2472,7 @@ spec:
                               rule: self.all(k, !k.matches('^([$]|apps[.]jit[.]si/|app[.]kubernetes[.]io/(name|instance|component|managed-by|part-of)$)'))
                           labels:
                             additionalProperties:
+                              maxLength: 131072
                               nullable: true
                               type: string
                             maxProperties: 256
@@ -2253,6 +2488,7 @@ spec:
                             items:
                               properties:
                                 $patch:
+                                  maxLength: 131072
                                   type: string
                                   x-kubernetes-validations:
                                   - message: 'a container cannot be deleted or replaced:
@@ -2271,9 +2507,11 @@ spec:
                             items:
                               type: object
                               x-kubernetes-preserve-unknown-fields: true
+                            maxItems: 5000
                             nullable: true
                             type: array
                           restartPolicy:
+                            maxLength: 131072
                             type: string
                             x-kubernetes-validations:
                             - message: 'the controller sets the pod''s restartPolicy:
@@ -2283,6 +2521,7 @@ spec:
                             items:
                               type: object
                               x-kubernetes-preserve-unknown-fields: true
+                            maxItems: 5000
                             nullable: true
                             type: array
                         type: object
@@ -2291,6 +2530,7 @@ spec:
                     x-kubernetes-map-type: atomic
                   priorityClassName:
                     description: As in spec.jvb.
+                    maxLength: 131072
                     nullable: true
                     type: string
                   resources:
@@ -2300,20 +2540,25 @@ spec:
                         items:
                           properties:
                             name:
+                              maxLength: 131072
                               type: string
                             request:
+                              maxLength: 131072
                               type: string
                           required:
                           - name
                           type: object
+                        maxItems: 5000
                         type: array
                       limits:
                         additionalProperties:
                           x-kubernetes-int-or-string: true
+                        maxProperties: 5000
                         type: object
                       requests:
                         additionalProperties:
                           x-kubernetes-int-or-string: true
+                        maxProperties: 5000
                         type: object
                     type: object
                   scaling:
@@ -2588,6 +2833,7 @@ spec:
                       `JIGASI_SIP_SERVER`. Optional keys: `JIGASI_SIP_PORT` and `JIGASI_SIP_TRANSPORT`.
                     properties:
                       name:
+                        maxLength: 131072
                         type: string
                     required:
                     - name
@@ -2632,17 +2878,22 @@ spec:
                     items:
                       properties:
                         effect:
+                          maxLength: 131072
                           type: string
                         key:
+                          maxLength: 131072
                           type: string
                         operator:
+                          maxLength: 131072
                           type: string
                         tolerationSeconds:
                           format: int64
                           type: integer
                         value:
+                          maxLength: 131072
                           type: string
                       type: object
+                    maxItems: 5000
                     type: array
                   topologySpreadConstraints:
                     description: As in spec.jvb.
@@ -2654,26 +2905,35 @@ spec:
                               items:
                                 properties:
                                   key:
+                                    maxLength: 131072
                                     type: string
                                   operator:
+                                    maxLength: 131072
                                     type: string
                                   values:
                                     items:
+                                      maxLength: 131072
                                       type: string
+                                    maxItems: 5000
                                     type: array
                                 required:
                                 - key
                                 - operator
                                 type: object
+                              maxItems: 5000
                               type: array
                             matchLabels:
                               additionalProperties:
+                                maxLength: 131072
                                 type: string
+                              maxProperties: 5000
                               type: object
                           type: object
                         matchLabelKeys:
                           items:
+                            maxLength: 131072
                             type: string
+                          maxItems: 5000
                           type: array
                         maxSkew:
                           format: int32
@@ -2682,41 +2942,53 @@ spec:
                           format: int32
                           type: integer
                         nodeAffinityPolicy:
+                          maxLength: 131072
                           type: string
                         nodeTaintsPolicy:
+                          maxLength: 131072
                           type: string
                         topologyKey:
+                          maxLength: 131072
                           type: string
                         whenUnsatisfiable:
+                          maxLength: 131072
                           type: string
                       required:
                       - maxSkew
                       - topologyKey
                       - whenUnsatisfiable
                       type: object
+                    maxItems: 5000
                     type: array
                   volumeMounts:
                     description: As in spec.jvb.
                     items:
                       properties:
                         mountPath:
+                          maxLength: 131072
                           type: string
                         mountPropagation:
+                          maxLength: 131072
                           type: string
                         name:
+                          maxLength: 131072
                           type: string
                         readOnly:
                           type: boolean
                         recursiveReadOnly:
+                          maxLength: 131072
                           type: string
                         subPath:
+                          maxLength: 131072
                           type: string
                         subPathExpr:
+                          maxLength: 131072
                           type: string
                       required:
                       - mountPath
                       - name
                       type: object
+                    maxItems: 5000
                     type: array
                     x-kubernetes-list-map-keys:
                     - mountPath
@@ -2726,11 +2998,13 @@ spec:
                     items:
                       properties:
                         name:
+                          maxLength: 131072
                           type: string
                       required:
                       - name
                       type: object
                       x-kubernetes-preserve-unknown-fields: true
+                    maxItems: 5000
                     type: array
                     x-kubernetes-list-map-keys:
                     - name
@@ -2755,7 +3029,9 @@ spec:
                       Addresses that the bridges advertise to clients instead of the node's address, such as `203.0.113.7`. To include
                       a port, use the form `203.0.113.7#10000`.
                     items:
+                      maxLength: 131072
                       type: string
+                    maxItems: 5000
                     type: array
                   affinity:
                     description: |-
@@ -2773,16 +3049,20 @@ spec:
                     items:
                       properties:
                         name:
+                          maxLength: 131072
                           type: string
                         value:
+                          maxLength: 131072
                           type: string
                         valueFrom:
                           properties:
                             configMapKeyRef:
                               properties:
                                 key:
+                                  maxLength: 131072
                                   type: string
                                 name:
+                                  maxLength: 131072
                                   type: string
                                 optional:
                                   type: boolean
@@ -2793,8 +3073,10 @@ spec:
                             fieldRef:
                               properties:
                                 apiVersion:
+                                  maxLength: 131072
                                   type: string
                                 fieldPath:
+                                  maxLength: 131072
                                   type: string
                               required:
                               - fieldPath
@@ -2802,11 +3084,13 @@ spec:
                             resourceFieldRef:
                               properties:
                                 containerName:
+                                  maxLength: 131072
                                   type: string
                                 divisor:
                                   nullable: true
                                   x-kubernetes-int-or-string: true
                                 resource:
+                                  maxLength: 131072
                                   type: string
                               required:
                               - resource
@@ -2814,8 +3098,10 @@ spec:
                             secretKeyRef:
                               properties:
                                 key:
+                                  maxLength: 131072
                                   type: string
                                 name:
+                                  maxLength: 131072
                                   type: string
                                 optional:
                                   type: boolean
@@ -2827,6 +3113,7 @@ spec:
                       required:
                       - name
                       type: object
+                    maxItems: 5000
                     type: array
                     x-kubernetes-list-map-keys:
                     - name
@@ -2839,6 +3126,7 @@ spec:
                         configMapRef:
                           properties:
                             name:
+                              maxLength: 131072
                               type: string
                             optional:
                               type: boolean
@@ -2846,10 +3134,12 @@ spec:
                           - name
                           type: object
                         prefix:
+                          maxLength: 131072
                           type: string
                         secretRef:
                           properties:
                             name:
+                              maxLength: 131072
                               type: string
                             optional:
                               type: boolean
@@ -2857,6 +3147,7 @@ spec:
                           - name
                           type: object
                       type: object
+                    maxItems: 5000
                     type: array
                   exposure:
                     description: |-
@@ -2892,6 +3183,7 @@ spec:
                   image:
                     description: Full image reference, such as `ghcr.io/jitsi/jvb:stable-11509-1`.
                       Overrides the default image.
+                    maxLength: 131072
                     nullable: true
                     type: string
                   imagePullPolicy:
@@ -2909,11 +3201,13 @@ spec:
                     items:
                       properties:
                         name:
+                          maxLength: 131072
                           type: string
                       required:
                       - name
                       type: object
                       x-kubernetes-preserve-unknown-fields: true
+                    maxItems: 5000
                     type: array
                     x-kubernetes-list-map-keys:
                     - name
@@ -2933,21 +3227,27 @@ spec:
                     type: string
                   nodeSelector:
                     additionalProperties:
+                      maxLength: 131072
                       type: string
                     description: Labels that a node must have to run the pods.
+                    maxProperties: 5000
                     type: object
                   podAnnotations:
                     additionalProperties:
+                      maxLength: 131072
                       type: string
                     description: Additional annotations for the pods. Keys that start
                       with `apps.jit.si/` are reserved.
+                    maxProperties: 5000
                     type: object
                   podLabels:
                     additionalProperties:
+                      maxLength: 131072
                       type: string
                     description: |-
                       Additional labels for the pods. You cannot use keys that start with `apps.jit.si/`, or override the
                       `app.kubernetes.io` labels that the controller sets.
+                    maxProperties: 5000
                     type: object
                   podTemplate:
                     description: Overlay that is merged into the finished pod template.
@@ -2958,6 +3258,7 @@ spec:
                         properties:
                           annotations:
                             additionalProperties:
+                              maxLength: 131072
                               nullable: true
                               type: string
                             maxProperties: 256
@@ -2968,6 +3269,7 @@ spec:
                               rule: self.all(k, !k.matches('^([$]|apps[.]jit[.]si/|app[.]kubernetes[.]io/(name|instance|component|managed-by|part-of)$)'))
                           labels:
                             additionalProperties:
+                              maxLength: 131072
                               nullable: true
                               type: string
                             maxProperties: 256
@@ -2983,6 +3285,7 @@ spec:
                             items:
                               properties:
                                 $patch:
+                                  maxLength: 131072
                                   type: string
                                   x-kubernetes-validations:
                                   - message: 'a container cannot be deleted or replaced:
@@ -3001,9 +3304,11 @@ spec:
                             items:
                               type: object
                               x-kubernetes-preserve-unknown-fields: true
+                            maxItems: 5000
                             nullable: true
                             type: array
                           restartPolicy:
+                            maxLength: 131072
                             type: string
                             x-kubernetes-validations:
                             - message: 'the controller sets the pod''s restartPolicy:
@@ -3013,6 +3318,7 @@ spec:
                             items:
                               type: object
                               x-kubernetes-preserve-unknown-fields: true
+                            maxItems: 5000
                             nullable: true
                             type: array
                         type: object
@@ -3052,6 +3358,7 @@ spec:
                     type: object
                   priorityClassName:
                     description: Name of the pods' PriorityClass.
+                    maxLength: 131072
                     nullable: true
                     type: string
                   resources:
@@ -3063,20 +3370,25 @@ spec:
                         items:
                           properties:
                             name:
+                              maxLength: 131072
                               type: string
                             request:
+                              maxLength: 131072
                               type: string
                           required:
                           - name
                           type: object
+                        maxItems: 5000
                         type: array
                       limits:
                         additionalProperties:
                           x-kubernetes-int-or-string: true
+                        maxProperties: 5000
                         type: object
                       requests:
                         additionalProperties:
                           x-kubernetes-int-or-string: true
+                        maxProperties: 5000
                         type: object
                     type: object
                   scaling:
@@ -3107,8 +3419,9 @@ spec:
                         type: boolean
                       gracePeriod:
                         description: |-
-                          Cooldown period after a change to the desired count. Load-based scaling is paused, except that bridges and
-                          recorders with default settings still scale up, and a load spike still activates spare shards. Defaults to `8m`.
+                          Cooldown period after a change to the desired count. Load-based scaling is paused, except that bridges that
+                          follow the load and recorders that keep spares still scale up, and a load spike still activates spare shards.
+                          Defaults to `8m`.
                         maxLength: 20
                         nullable: true
                         type: string
@@ -3131,7 +3444,7 @@ spec:
                       scaleDownPeriodsCount:
                         description: |-
                           Number of consecutive evaluation periods in which the `scaleDownThreshold` condition must be met to trigger a
-                          scale-down. Defaults to 4. Bridges that scale in proportion to their load wait for 20 periods.
+                          scale-down. Defaults to 4. Without `scalingRule: fixedSteps`, bridges wait for 20 periods.
                         format: int32
                         nullable: true
                         type: integer
@@ -3139,9 +3452,9 @@ spec:
                         - message: write a number from 1 to 100
                           rule: self >= 1 && self <= 100
                       scaleDownQuantity:
-                        description: Number of instances to remove in each scale-down.
-                          A value of 0 disables load-based scale-down. Defaults to
-                          1.
+                        description: |-
+                          Number of instances to remove in each scale-down. A value of 0 disables load-based scale-down. For bridges,
+                          other values need `scalingRule: fixedSteps`. Defaults to 1.
                         format: int32
                         nullable: true
                         type: integer
@@ -3170,7 +3483,7 @@ spec:
                       scaleUpPeriodsCount:
                         description: |-
                           Number of consecutive evaluation periods in which the `scaleUpThreshold` condition must be met to trigger a
-                          scale-up. Defaults to 2. Applies to bridges only if they use fixed steps (see `scaleUpQuantity`).
+                          scale-up. Defaults to 2. Applies to bridges only with `scalingRule: fixedSteps`.
                         format: int32
                         nullable: true
                         type: integer
@@ -3179,9 +3492,8 @@ spec:
                           rule: self >= 1 && self <= 100
                       scaleUpQuantity:
                         description: |-
-                          Number of instances to add in each scale-up. A value of 0 disables load-based scale-up. Defaults to 1. By
-                          default, bridges scale in proportion to their load instead. They use fixed steps if you set a quantity, a number
-                          of periods or `gracePeriod`, or if `spec.groups` has an entry for them.
+                          Number of instances to add in each scale-up. A value of 0 disables load-based scale-up. For bridges, other
+                          values need `scalingRule: fixedSteps`. Defaults to 1.
                         format: int32
                         nullable: true
                         type: integer
@@ -3395,9 +3707,8 @@ spec:
                     type: object
                   scalingRule:
                     description: |-
-                      Rule by which the `autoscaled` strategy changes the number of bridges. `followLoad` adds as many as the load needs.
-                      `fixedSteps` is the rule of jitsi-autoscaler. Defaults to `fixedSteps` if `scaling` or the shard's `groups` set
-                      `gracePeriod`, or a field that ends in `Quantity` or `PeriodsCount`, and otherwise to `followLoad`.
+                      Rule by which the `autoscaled` strategy changes the number of bridges. `followLoad` adds as many as the load
+                      needs. `fixedSteps` is the rule of jitsi-autoscaler. Defaults to `followLoad`.
                     enum:
                     - followLoad
                     - fixedSteps
@@ -3410,14 +3721,17 @@ spec:
                     properties:
                       annotations:
                         additionalProperties:
+                          maxLength: 131072
                           type: string
                         description: Annotations to add to the Service, typically
                           used to configure the load balancer.
+                        maxProperties: 5000
                         type: object
                       loadBalancerClass:
                         description: |-
                           Load balancer implementation to use, if the cluster has several. Kubernetes does not allow this field to change
                           after the Service is created.
+                        maxLength: 131072
                         nullable: true
                         type: string
                     type: object
@@ -3483,7 +3797,9 @@ spec:
                       Defaults to `meet-jit-si-turnrelay.jitsi.net:443`. If `advertiseIPs` is set, or if `exposure` is `loadBalancer`
                       or `router`, the default is an empty list instead.
                     items:
+                      maxLength: 131072
                       type: string
+                    maxItems: 5000
                     nullable: true
                     type: array
                   tolerations:
@@ -3491,17 +3807,22 @@ spec:
                     items:
                       properties:
                         effect:
+                          maxLength: 131072
                           type: string
                         key:
+                          maxLength: 131072
                           type: string
                         operator:
+                          maxLength: 131072
                           type: string
                         tolerationSeconds:
                           format: int64
                           type: integer
                         value:
+                          maxLength: 131072
                           type: string
                       type: object
+                    maxItems: 5000
                     type: array
                   topologySpreadConstraints:
                     description: Topology spread constraints for the pods.
@@ -3513,26 +3834,35 @@ spec:
                               items:
                                 properties:
                                   key:
+                                    maxLength: 131072
                                     type: string
                                   operator:
+                                    maxLength: 131072
                                     type: string
                                   values:
                                     items:
+                                      maxLength: 131072
                                       type: string
+                                    maxItems: 5000
                                     type: array
                                 required:
                                 - key
                                 - operator
                                 type: object
+                              maxItems: 5000
                               type: array
                             matchLabels:
                               additionalProperties:
+                                maxLength: 131072
                                 type: string
+                              maxProperties: 5000
                               type: object
                           type: object
                         matchLabelKeys:
                           items:
+                            maxLength: 131072
                             type: string
+                          maxItems: 5000
                           type: array
                         maxSkew:
                           format: int32
@@ -3541,18 +3871,23 @@ spec:
                           format: int32
                           type: integer
                         nodeAffinityPolicy:
+                          maxLength: 131072
                           type: string
                         nodeTaintsPolicy:
+                          maxLength: 131072
                           type: string
                         topologyKey:
+                          maxLength: 131072
                           type: string
                         whenUnsatisfiable:
+                          maxLength: 131072
                           type: string
                       required:
                       - maxSkew
                       - topologyKey
                       - whenUnsatisfiable
                       type: object
+                    maxItems: 5000
                     type: array
                   volumeMounts:
                     description: |-
@@ -3561,23 +3896,30 @@ spec:
                     items:
                       properties:
                         mountPath:
+                          maxLength: 131072
                           type: string
                         mountPropagation:
+                          maxLength: 131072
                           type: string
                         name:
+                          maxLength: 131072
                           type: string
                         readOnly:
                           type: boolean
                         recursiveReadOnly:
+                          maxLength: 131072
                           type: string
                         subPath:
+                          maxLength: 131072
                           type: string
                         subPathExpr:
+                          maxLength: 131072
                           type: string
                       required:
                       - mountPath
                       - name
                       type: object
+                    maxItems: 5000
                     type: array
                     x-kubernetes-list-map-keys:
                     - mountPath
@@ -3587,11 +3929,13 @@ spec:
                     items:
                       properties:
                         name:
+                          maxLength: 131072
                           type: string
                       required:
                       - name
                       type: object
                       x-kubernetes-preserve-unknown-fields: true
+                    maxItems: 5000
                     type: array
                     x-kubernetes-list-map-keys:
                     - name
@@ -3612,12 +3956,16 @@ spec:
                     description: Accepted values of the `aud` claim. If unset, any
                       audience is accepted.
                     items:
+                      maxLength: 131072
                       type: string
+                    maxItems: 5000
                     type: array
                   acceptedIssuers:
                     description: Accepted values of the `iss` claim.
                     items:
+                      maxLength: 131072
                       type: string
+                    maxItems: 5000
                     type: array
                   allowEmpty:
                     description: Allows anyone to join and start conferences without
@@ -3641,6 +3989,7 @@ spec:
                       rule: self.startsWith('https://') || self.startsWith('http://')
                   authUrl:
                     description: Login URL to which users without a token are redirected.
+                    maxLength: 131072
                     nullable: true
                     type: string
                   guests:
@@ -3652,8 +4001,10 @@ spec:
                       signing key. Set exactly one of `secret` and `asapKeyServer`.
                     properties:
                       key:
+                        maxLength: 131072
                         type: string
                       name:
+                        maxLength: 131072
                         type: string
                       optional:
                         type: boolean
@@ -3674,10 +4025,12 @@ spec:
                 properties:
                   baseDN:
                     description: Entry below which users are searched, such as `ou=people,dc=example,dc=org`.
+                    maxLength: 131072
                     type: string
                   bindDN:
                     description: Account that searches for users. Requires `bindPassword`.
                       If unset, the search is anonymous.
+                    maxLength: 131072
                     nullable: true
                     type: string
                   bindPassword:
@@ -3685,8 +4038,10 @@ spec:
                       of `bindDN`.
                     properties:
                       key:
+                        maxLength: 131072
                         type: string
                       name:
+                        maxLength: 131072
                         type: string
                       optional:
                         type: boolean
@@ -3700,8 +4055,10 @@ spec:
                       authorities are always trusted.
                     properties:
                       key:
+                        maxLength: 131072
                         type: string
                       name:
+                        maxLength: 131072
                         type: string
                       optional:
                         type: boolean
@@ -3713,6 +4070,7 @@ spec:
                     description: |-
                       Search filter, in which `%u` is the user name. For Active Directory, use `(sAMAccountName=%u)`. Defaults to
                       `uid=%u`.
+                    maxLength: 131072
                     nullable: true
                     type: string
                   guests:
@@ -3726,11 +4084,23 @@ spec:
                   url:
                     description: URL of the directory, such as `ldaps://ldap.example.org`.
                       Separate several URLs with spaces.
+                    maxLength: 131072
                     type: string
                 required:
                 - baseDN
                 - url
                 type: object
+              maxSurge:
+                description: |-
+                  Maximum number of additional shards during a rollout, and so of old shards that drain at the same time. It is a
+                  number, or a percentage of the desired shards that is rounded up. With `100%`, a rollout takes one
+                  `drainDeadline`. If fewer shards fit into the cluster, it takes longer. Defaults to `25%`.
+                nullable: true
+                x-kubernetes-int-or-string: true
+                x-kubernetes-validations:
+                - message: write a number of shards from 1 to 100, or a percentage
+                    from '1%' to '100%'
+                  rule: 'type(self) == int ? self >= 1 && self <= 100 : self.matches(''^([1-9][0-9]?|100)%$'')'
               media:
                 description: |-
                   Settings for the media routers used by `jvb.exposure: router` and `turn.server`. All shards of a Jitsi share the
@@ -3759,16 +4129,20 @@ spec:
                     items:
                       properties:
                         name:
+                          maxLength: 131072
                           type: string
                         value:
+                          maxLength: 131072
                           type: string
                         valueFrom:
                           properties:
                             configMapKeyRef:
                               properties:
                                 key:
+                                  maxLength: 131072
                                   type: string
                                 name:
+                                  maxLength: 131072
                                   type: string
                                 optional:
                                   type: boolean
@@ -3779,8 +4153,10 @@ spec:
                             fieldRef:
                               properties:
                                 apiVersion:
+                                  maxLength: 131072
                                   type: string
                                 fieldPath:
+                                  maxLength: 131072
                                   type: string
                               required:
                               - fieldPath
@@ -3788,11 +4164,13 @@ spec:
                             resourceFieldRef:
                               properties:
                                 containerName:
+                                  maxLength: 131072
                                   type: string
                                 divisor:
                                   nullable: true
                                   x-kubernetes-int-or-string: true
                                 resource:
+                                  maxLength: 131072
                                   type: string
                               required:
                               - resource
@@ -3800,8 +4178,10 @@ spec:
                             secretKeyRef:
                               properties:
                                 key:
+                                  maxLength: 131072
                                   type: string
                                 name:
+                                  maxLength: 131072
                                   type: string
                                 optional:
                                   type: boolean
@@ -3813,6 +4193,7 @@ spec:
                       required:
                       - name
                       type: object
+                    maxItems: 5000
                     type: array
                     x-kubernetes-list-map-keys:
                     - name
@@ -3824,6 +4205,7 @@ spec:
                         configMapRef:
                           properties:
                             name:
+                              maxLength: 131072
                               type: string
                             optional:
                               type: boolean
@@ -3831,10 +4213,12 @@ spec:
                           - name
                           type: object
                         prefix:
+                          maxLength: 131072
                           type: string
                         secretRef:
                           properties:
                             name:
+                              maxLength: 131072
                               type: string
                             optional:
                               type: boolean
@@ -3842,6 +4226,7 @@ spec:
                           - name
                           type: object
                       type: object
+                    maxItems: 5000
                     type: array
                   failover:
                     description: |-
@@ -3855,6 +4240,7 @@ spec:
                     type: string
                   image:
                     description: As in spec.jvb.
+                    maxLength: 131072
                     nullable: true
                     type: string
                   imagePullPolicy:
@@ -3870,29 +4256,37 @@ spec:
                     items:
                       properties:
                         name:
+                          maxLength: 131072
                           type: string
                       required:
                       - name
                       type: object
                       x-kubernetes-preserve-unknown-fields: true
+                    maxItems: 5000
                     type: array
                     x-kubernetes-list-map-keys:
                     - name
                     x-kubernetes-list-type: map
                   nodeSelector:
                     additionalProperties:
+                      maxLength: 131072
                       type: string
                     description: As in spec.jvb.
+                    maxProperties: 5000
                     type: object
                   podAnnotations:
                     additionalProperties:
+                      maxLength: 131072
                       type: string
                     description: As in spec.jvb.
+                    maxProperties: 5000
                     type: object
                   podLabels:
                     additionalProperties:
+                      maxLength: 131072
                       type: string
                     description: As in spec.jvb.
+                    maxProperties: 5000
                     type: object
                   podTemplate:
                     description: As in spec.jvb.
@@ -3902,6 +4296,7 @@ spec:
                         properties:
                           annotations:
                             additionalProperties:
+                              maxLength: 131072
                               nullable: true
                               type: string
                             maxProperties: 256
@@ -3912,6 +4307,7 @@ spec:
                               rule: self.all(k, !k.matches('^([$]|apps[.]jit[.]si/|app[.]kubernetes[.]io/(name|instance|component|managed-by|part-of)$)'))
                           labels:
                             additionalProperties:
+                              maxLength: 131072
                               nullable: true
                               type: string
                             maxProperties: 256
@@ -3927,6 +4323,7 @@ spec:
                             items:
                               properties:
                                 $patch:
+                                  maxLength: 131072
                                   type: string
                                   x-kubernetes-validations:
                                   - message: 'a container cannot be deleted or replaced:
@@ -3945,9 +4342,11 @@ spec:
                             items:
                               type: object
                               x-kubernetes-preserve-unknown-fields: true
+                            maxItems: 5000
                             nullable: true
                             type: array
                           restartPolicy:
+                            maxLength: 131072
                             type: string
                             x-kubernetes-validations:
                             - message: 'the controller sets the pod''s restartPolicy:
@@ -3957,6 +4356,7 @@ spec:
                             items:
                               type: object
                               x-kubernetes-preserve-unknown-fields: true
+                            maxItems: 5000
                             nullable: true
                             type: array
                         type: object
@@ -3974,6 +4374,7 @@ spec:
                       rule: self >= 1 && self <= 65535
                   priorityClassName:
                     description: As in spec.jvb.
+                    maxLength: 131072
                     nullable: true
                     type: string
                   replicas:
@@ -3991,20 +4392,25 @@ spec:
                         items:
                           properties:
                             name:
+                              maxLength: 131072
                               type: string
                             request:
+                              maxLength: 131072
                               type: string
                           required:
                           - name
                           type: object
+                        maxItems: 5000
                         type: array
                       limits:
                         additionalProperties:
                           x-kubernetes-int-or-string: true
+                        maxProperties: 5000
                         type: object
                       requests:
                         additionalProperties:
                           x-kubernetes-int-or-string: true
+                        maxProperties: 5000
                         type: object
                     type: object
                   service:
@@ -4013,11 +4419,14 @@ spec:
                     properties:
                       annotations:
                         additionalProperties:
+                          maxLength: 131072
                           type: string
                         description: As in spec.jvb.
+                        maxProperties: 5000
                         type: object
                       loadBalancerClass:
                         description: As in spec.jvb.
+                        maxLength: 131072
                         nullable: true
                         type: string
                       type:
@@ -4045,17 +4454,22 @@ spec:
                     items:
                       properties:
                         effect:
+                          maxLength: 131072
                           type: string
                         key:
+                          maxLength: 131072
                           type: string
                         operator:
+                          maxLength: 131072
                           type: string
                         tolerationSeconds:
                           format: int64
                           type: integer
                         value:
+                          maxLength: 131072
                           type: string
                       type: object
+                    maxItems: 5000
                     type: array
                   topologySpreadConstraints:
                     description: As in spec.jvb.
@@ -4067,26 +4481,35 @@ spec:
                               items:
                                 properties:
                                   key:
+                                    maxLength: 131072
                                     type: string
                                   operator:
+                                    maxLength: 131072
                                     type: string
                                   values:
                                     items:
+                                      maxLength: 131072
                                       type: string
+                                    maxItems: 5000
                                     type: array
                                 required:
                                 - key
                                 - operator
                                 type: object
+                              maxItems: 5000
                               type: array
                             matchLabels:
                               additionalProperties:
+                                maxLength: 131072
                                 type: string
+                              maxProperties: 5000
                               type: object
                           type: object
                         matchLabelKeys:
                           items:
+                            maxLength: 131072
                             type: string
+                          maxItems: 5000
                           type: array
                         maxSkew:
                           format: int32
@@ -4095,41 +4518,53 @@ spec:
                           format: int32
                           type: integer
                         nodeAffinityPolicy:
+                          maxLength: 131072
                           type: string
                         nodeTaintsPolicy:
+                          maxLength: 131072
                           type: string
                         topologyKey:
+                          maxLength: 131072
                           type: string
                         whenUnsatisfiable:
+                          maxLength: 131072
                           type: string
                       required:
                       - maxSkew
                       - topologyKey
                       - whenUnsatisfiable
                       type: object
+                    maxItems: 5000
                     type: array
                   volumeMounts:
                     description: As in spec.jvb.
                     items:
                       properties:
                         mountPath:
+                          maxLength: 131072
                           type: string
                         mountPropagation:
+                          maxLength: 131072
                           type: string
                         name:
+                          maxLength: 131072
                           type: string
                         readOnly:
                           type: boolean
                         recursiveReadOnly:
+                          maxLength: 131072
                           type: string
                         subPath:
+                          maxLength: 131072
                           type: string
                         subPathExpr:
+                          maxLength: 131072
                           type: string
                       required:
                       - mountPath
                       - name
                       type: object
+                    maxItems: 5000
                     type: array
                     x-kubernetes-list-map-keys:
                     - mountPath
@@ -4139,11 +4574,13 @@ spec:
                     items:
                       properties:
                         name:
+                          maxLength: 131072
                           type: string
                       required:
                       - name
                       type: object
                       x-kubernetes-preserve-unknown-fields: true
+                    maxItems: 5000
                     type: array
                     x-kubernetes-list-map-keys:
                     - name
@@ -4155,10 +4592,12 @@ spec:
                 type: boolean
               monitorLabels:
                 additionalProperties:
+                  maxLength: 131072
                   type: string
                 description: |-
                   Additional labels for the PodMonitors, such as the `release` label that kube-prometheus-stack uses to select
                   them.
+                maxProperties: 5000
                 type: object
               networkPolicy:
                 description: |-
@@ -4176,10 +4615,13 @@ spec:
                         ipBlock:
                           properties:
                             cidr:
+                              maxLength: 131072
                               type: string
                             except:
                               items:
+                                maxLength: 131072
                                 type: string
+                              maxItems: 5000
                               type: array
                           required:
                           - cidr
@@ -4190,21 +4632,28 @@ spec:
                               items:
                                 properties:
                                   key:
+                                    maxLength: 131072
                                     type: string
                                   operator:
+                                    maxLength: 131072
                                     type: string
                                   values:
                                     items:
+                                      maxLength: 131072
                                       type: string
+                                    maxItems: 5000
                                     type: array
                                 required:
                                 - key
                                 - operator
                                 type: object
+                              maxItems: 5000
                               type: array
                             matchLabels:
                               additionalProperties:
+                                maxLength: 131072
                                 type: string
+                              maxProperties: 5000
                               type: object
                           type: object
                         podSelector:
@@ -4213,24 +4662,32 @@ spec:
                               items:
                                 properties:
                                   key:
+                                    maxLength: 131072
                                     type: string
                                   operator:
+                                    maxLength: 131072
                                     type: string
                                   values:
                                     items:
+                                      maxLength: 131072
                                       type: string
+                                    maxItems: 5000
                                     type: array
                                 required:
                                 - key
                                 - operator
                                 type: object
+                              maxItems: 5000
                               type: array
                             matchLabels:
                               additionalProperties:
+                                maxLength: 131072
                                 type: string
+                              maxProperties: 5000
                               type: object
                           type: object
                       type: object
+                    maxItems: 5000
                     type: array
                   enabled:
                     description: Creates the NetworkPolicies. Defaults to true.
@@ -4246,10 +4703,13 @@ spec:
                         ipBlock:
                           properties:
                             cidr:
+                              maxLength: 131072
                               type: string
                             except:
                               items:
+                                maxLength: 131072
                                 type: string
+                              maxItems: 5000
                               type: array
                           required:
                           - cidr
@@ -4260,21 +4720,28 @@ spec:
                               items:
                                 properties:
                                   key:
+                                    maxLength: 131072
                                     type: string
                                   operator:
+                                    maxLength: 131072
                                     type: string
                                   values:
                                     items:
+                                      maxLength: 131072
                                       type: string
+                                    maxItems: 5000
                                     type: array
                                 required:
                                 - key
                                 - operator
                                 type: object
+                              maxItems: 5000
                               type: array
                             matchLabels:
                               additionalProperties:
+                                maxLength: 131072
                                 type: string
+                              maxProperties: 5000
                               type: object
                           type: object
                         podSelector:
@@ -4283,24 +4750,116 @@ spec:
                               items:
                                 properties:
                                   key:
+                                    maxLength: 131072
                                     type: string
                                   operator:
+                                    maxLength: 131072
                                     type: string
                                   values:
                                     items:
+                                      maxLength: 131072
                                       type: string
+                                    maxItems: 5000
                                     type: array
                                 required:
                                 - key
                                 - operator
                                 type: object
+                              maxItems: 5000
                               type: array
                             matchLabels:
                               additionalProperties:
+                                maxLength: 131072
                                 type: string
+                              maxProperties: 5000
                               type: object
                           type: object
                       type: object
+                    maxItems: 5000
+                    type: array
+                  webFrom:
+                    description: |-
+                      NetworkPolicy peers that may connect to the shards' web servers, in addition to the Jitsi's proxies and Jigasi.
+                      If you run your own proxies, or if the proxies or Jigasi use the host network, any client may connect until you
+                      set this field.
+                    items:
+                      properties:
+                        ipBlock:
+                          properties:
+                            cidr:
+                              maxLength: 131072
+                              type: string
+                            except:
+                              items:
+                                maxLength: 131072
+                                type: string
+                              maxItems: 5000
+                              type: array
+                          required:
+                          - cidr
+                          type: object
+                        namespaceSelector:
+                          properties:
+                            matchExpressions:
+                              items:
+                                properties:
+                                  key:
+                                    maxLength: 131072
+                                    type: string
+                                  operator:
+                                    maxLength: 131072
+                                    type: string
+                                  values:
+                                    items:
+                                      maxLength: 131072
+                                      type: string
+                                    maxItems: 5000
+                                    type: array
+                                required:
+                                - key
+                                - operator
+                                type: object
+                              maxItems: 5000
+                              type: array
+                            matchLabels:
+                              additionalProperties:
+                                maxLength: 131072
+                                type: string
+                              maxProperties: 5000
+                              type: object
+                          type: object
+                        podSelector:
+                          properties:
+                            matchExpressions:
+                              items:
+                                properties:
+                                  key:
+                                    maxLength: 131072
+                                    type: string
+                                  operator:
+                                    maxLength: 131072
+                                    type: string
+                                  values:
+                                    items:
+                                      maxLength: 131072
+                                      type: string
+                                    maxItems: 5000
+                                    type: array
+                                required:
+                                - key
+                                - operator
+                                type: object
+                              maxItems: 5000
+                              type: array
+                            matchLabels:
+                              additionalProperties:
+                                maxLength: 131072
+                                type: string
+                              maxProperties: 5000
+                              type: object
+                          type: object
+                      type: object
+                    maxItems: 5000
                     type: array
                 type: object
               nodeDrainDeadline:
@@ -4357,8 +4916,10 @@ spec:
                         type: boolean
                       annotations:
                         additionalProperties:
+                          maxLength: 131072
                           type: string
                         description: As in spec.jvb.
+                        maxProperties: 5000
                         type: object
                       externalTrafficPolicy:
                         description: |-
@@ -4374,6 +4935,7 @@ spec:
                           rule: self in ['Local', 'Cluster']
                       loadBalancerClass:
                         description: As in spec.jvb.
+                        maxLength: 131072
                         nullable: true
                         type: string
                       type:
@@ -4405,6 +4967,7 @@ spec:
                     properties:
                       annotations:
                         additionalProperties:
+                          maxLength: 131072
                           nullable: true
                           type: string
                         maxProperties: 256
@@ -4415,6 +4978,7 @@ spec:
                           rule: self.all(k, !k.matches('^([$]|apps[.]jit[.]si/|app[.]kubernetes[.]io/(name|instance|component|managed-by|part-of)$)'))
                       labels:
                         additionalProperties:
+                          maxLength: 131072
                           nullable: true
                           type: string
                         maxProperties: 256
@@ -4430,6 +4994,7 @@ spec:
                         items:
                           properties:
                             $patch:
+                              maxLength: 131072
                               type: string
                               x-kubernetes-validations:
                               - message: 'a container cannot be deleted or replaced:
@@ -4448,9 +5013,11 @@ spec:
                         items:
                           type: object
                           x-kubernetes-preserve-unknown-fields: true
+                        maxItems: 5000
                         nullable: true
                         type: array
                       restartPolicy:
+                        maxLength: 131072
                         type: string
                         x-kubernetes-validations:
                         - message: 'the controller sets the pod''s restartPolicy:
@@ -4460,6 +5027,7 @@ spec:
                         items:
                           type: object
                           x-kubernetes-preserve-unknown-fields: true
+                        maxItems: 5000
                         nullable: true
                         type: array
                     type: object
@@ -4491,6 +5059,7 @@ spec:
                       name.
                     properties:
                       name:
+                        maxLength: 131072
                         type: string
                     required:
                     - name
@@ -4503,16 +5072,20 @@ spec:
                     items:
                       properties:
                         name:
+                          maxLength: 131072
                           type: string
                         value:
+                          maxLength: 131072
                           type: string
                         valueFrom:
                           properties:
                             configMapKeyRef:
                               properties:
                                 key:
+                                  maxLength: 131072
                                   type: string
                                 name:
+                                  maxLength: 131072
                                   type: string
                                 optional:
                                   type: boolean
@@ -4523,8 +5096,10 @@ spec:
                             fieldRef:
                               properties:
                                 apiVersion:
+                                  maxLength: 131072
                                   type: string
                                 fieldPath:
+                                  maxLength: 131072
                                   type: string
                               required:
                               - fieldPath
@@ -4532,11 +5107,13 @@ spec:
                             resourceFieldRef:
                               properties:
                                 containerName:
+                                  maxLength: 131072
                                   type: string
                                 divisor:
                                   nullable: true
                                   x-kubernetes-int-or-string: true
                                 resource:
+                                  maxLength: 131072
                                   type: string
                               required:
                               - resource
@@ -4544,8 +5121,10 @@ spec:
                             secretKeyRef:
                               properties:
                                 key:
+                                  maxLength: 131072
                                   type: string
                                 name:
+                                  maxLength: 131072
                                   type: string
                                 optional:
                                   type: boolean
@@ -4557,6 +5136,7 @@ spec:
                       required:
                       - name
                       type: object
+                    maxItems: 5000
                     type: array
                     x-kubernetes-list-map-keys:
                     - name
@@ -4568,6 +5148,7 @@ spec:
                         configMapRef:
                           properties:
                             name:
+                              maxLength: 131072
                               type: string
                             optional:
                               type: boolean
@@ -4575,10 +5156,12 @@ spec:
                           - name
                           type: object
                         prefix:
+                          maxLength: 131072
                           type: string
                         secretRef:
                           properties:
                             name:
+                              maxLength: 131072
                               type: string
                             optional:
                               type: boolean
@@ -4586,9 +5169,11 @@ spec:
                           - name
                           type: object
                       type: object
+                    maxItems: 5000
                     type: array
                   image:
                     description: As in spec.jvb.
+                    maxLength: 131072
                     nullable: true
                     type: string
                   imagePullPolicy:
@@ -4604,29 +5189,37 @@ spec:
                     items:
                       properties:
                         name:
+                          maxLength: 131072
                           type: string
                       required:
                       - name
                       type: object
                       x-kubernetes-preserve-unknown-fields: true
+                    maxItems: 5000
                     type: array
                     x-kubernetes-list-map-keys:
                     - name
                     x-kubernetes-list-type: map
                   nodeSelector:
                     additionalProperties:
+                      maxLength: 131072
                       type: string
                     description: As in spec.jvb.
+                    maxProperties: 5000
                     type: object
                   podAnnotations:
                     additionalProperties:
+                      maxLength: 131072
                       type: string
                     description: As in spec.jvb.
+                    maxProperties: 5000
                     type: object
                   podLabels:
                     additionalProperties:
+                      maxLength: 131072
                       type: string
                     description: As in spec.jvb.
+                    maxProperties: 5000
                     type: object
                   podTemplate:
                     description: As in spec.jvb.
@@ -4636,6 +5229,7 @@ spec:
                         properties:
                           annotations:
                             additionalProperties:
+                              maxLength: 131072
                               nullable: true
                               type: string
                             maxProperties: 256
@@ -4646,6 +5240,7 @@ spec:
                               rule: self.all(k, !k.matches('^([$]|apps[.]jit[.]si/|app[.]kubernetes[.]io/(name|instance|component|managed-by|part-of)$)'))
                           labels:
                             additionalProperties:
+                              maxLength: 131072
                               nullable: true
                               type: string
                             maxProperties: 256
@@ -4661,6 +5256,7 @@ spec:
                             items:
                               properties:
                                 $patch:
+                                  maxLength: 131072
                                   type: string
                                   x-kubernetes-validations:
                                   - message: 'a container cannot be deleted or replaced:
@@ -4679,9 +5275,11 @@ spec:
                             items:
                               type: object
                               x-kubernetes-preserve-unknown-fields: true
+                            maxItems: 5000
                             nullable: true
                             type: array
                           restartPolicy:
+                            maxLength: 131072
                             type: string
                             x-kubernetes-validations:
                             - message: 'the controller sets the pod''s restartPolicy:
@@ -4691,6 +5289,7 @@ spec:
                             items:
                               type: object
                               x-kubernetes-preserve-unknown-fields: true
+                            maxItems: 5000
                             nullable: true
                             type: array
                         type: object
@@ -4699,6 +5298,7 @@ spec:
                     x-kubernetes-map-type: atomic
                   priorityClassName:
                     description: As in spec.jvb.
+                    maxLength: 131072
                     nullable: true
                     type: string
                   resources:
@@ -4708,20 +5308,25 @@ spec:
                         items:
                           properties:
                             name:
+                              maxLength: 131072
                               type: string
                             request:
+                              maxLength: 131072
                               type: string
                           required:
                           - name
                           type: object
+                        maxItems: 5000
                         type: array
                       limits:
                         additionalProperties:
                           x-kubernetes-int-or-string: true
+                        maxProperties: 5000
                         type: object
                       requests:
                         additionalProperties:
                           x-kubernetes-int-or-string: true
+                        maxProperties: 5000
                         type: object
                     type: object
                   serviceAccountName:
@@ -4738,17 +5343,22 @@ spec:
                     items:
                       properties:
                         effect:
+                          maxLength: 131072
                           type: string
                         key:
+                          maxLength: 131072
                           type: string
                         operator:
+                          maxLength: 131072
                           type: string
                         tolerationSeconds:
                           format: int64
                           type: integer
                         value:
+                          maxLength: 131072
                           type: string
                       type: object
+                    maxItems: 5000
                     type: array
                   topologySpreadConstraints:
                     description: As in spec.jvb.
@@ -4760,26 +5370,35 @@ spec:
                               items:
                                 properties:
                                   key:
+                                    maxLength: 131072
                                     type: string
                                   operator:
+                                    maxLength: 131072
                                     type: string
                                   values:
                                     items:
+                                      maxLength: 131072
                                       type: string
+                                    maxItems: 5000
                                     type: array
                                 required:
                                 - key
                                 - operator
                                 type: object
+                              maxItems: 5000
                               type: array
                             matchLabels:
                               additionalProperties:
+                                maxLength: 131072
                                 type: string
+                              maxProperties: 5000
                               type: object
                           type: object
                         matchLabelKeys:
                           items:
+                            maxLength: 131072
                             type: string
+                          maxItems: 5000
                           type: array
                         maxSkew:
                           format: int32
@@ -4788,41 +5407,53 @@ spec:
                           format: int32
                           type: integer
                         nodeAffinityPolicy:
+                          maxLength: 131072
                           type: string
                         nodeTaintsPolicy:
+                          maxLength: 131072
                           type: string
                         topologyKey:
+                          maxLength: 131072
                           type: string
                         whenUnsatisfiable:
+                          maxLength: 131072
                           type: string
                       required:
                       - maxSkew
                       - topologyKey
                       - whenUnsatisfiable
                       type: object
+                    maxItems: 5000
                     type: array
                   volumeMounts:
                     description: As in spec.jvb.
                     items:
                       properties:
                         mountPath:
+                          maxLength: 131072
                           type: string
                         mountPropagation:
+                          maxLength: 131072
                           type: string
                         name:
+                          maxLength: 131072
                           type: string
                         readOnly:
                           type: boolean
                         recursiveReadOnly:
+                          maxLength: 131072
                           type: string
                         subPath:
+                          maxLength: 131072
                           type: string
                         subPathExpr:
+                          maxLength: 131072
                           type: string
                       required:
                       - mountPath
                       - name
                       type: object
+                    maxItems: 5000
                     type: array
                     x-kubernetes-list-map-keys:
                     - mountPath
@@ -4832,11 +5463,13 @@ spec:
                     items:
                       properties:
                         name:
+                          maxLength: 131072
                           type: string
                       required:
                       - name
                       type: object
                       x-kubernetes-preserve-unknown-fields: true
+                    maxItems: 5000
                     type: array
                     x-kubernetes-list-map-keys:
                     - name
@@ -4884,16 +5517,20 @@ spec:
                     items:
                       properties:
                         name:
+                          maxLength: 131072
                           type: string
                         value:
+                          maxLength: 131072
                           type: string
                         valueFrom:
                           properties:
                             configMapKeyRef:
                               properties:
                                 key:
+                                  maxLength: 131072
                                   type: string
                                 name:
+                                  maxLength: 131072
                                   type: string
                                 optional:
                                   type: boolean
@@ -4904,8 +5541,10 @@ spec:
                             fieldRef:
                               properties:
                                 apiVersion:
+                                  maxLength: 131072
                                   type: string
                                 fieldPath:
+                                  maxLength: 131072
                                   type: string
                               required:
                               - fieldPath
@@ -4913,11 +5552,13 @@ spec:
                             resourceFieldRef:
                               properties:
                                 containerName:
+                                  maxLength: 131072
                                   type: string
                                 divisor:
                                   nullable: true
                                   x-kubernetes-int-or-string: true
                                 resource:
+                                  maxLength: 131072
                                   type: string
                               required:
                               - resource
@@ -4925,8 +5566,10 @@ spec:
                             secretKeyRef:
                               properties:
                                 key:
+                                  maxLength: 131072
                                   type: string
                                 name:
+                                  maxLength: 131072
                                   type: string
                                 optional:
                                   type: boolean
@@ -4938,6 +5581,7 @@ spec:
                       required:
                       - name
                       type: object
+                    maxItems: 5000
                     type: array
                     x-kubernetes-list-map-keys:
                     - name
@@ -4949,6 +5593,7 @@ spec:
                         configMapRef:
                           properties:
                             name:
+                              maxLength: 131072
                               type: string
                             optional:
                               type: boolean
@@ -4956,10 +5601,12 @@ spec:
                           - name
                           type: object
                         prefix:
+                          maxLength: 131072
                           type: string
                         secretRef:
                           properties:
                             name:
+                              maxLength: 131072
                               type: string
                             optional:
                               type: boolean
@@ -4967,9 +5614,11 @@ spec:
                           - name
                           type: object
                       type: object
+                    maxItems: 5000
                     type: array
                   image:
                     description: As in spec.jvb.
+                    maxLength: 131072
                     nullable: true
                     type: string
                   imagePullPolicy:
@@ -4985,29 +5634,37 @@ spec:
                     items:
                       properties:
                         name:
+                          maxLength: 131072
                           type: string
                       required:
                       - name
                       type: object
                       x-kubernetes-preserve-unknown-fields: true
+                    maxItems: 5000
                     type: array
                     x-kubernetes-list-map-keys:
                     - name
                     x-kubernetes-list-type: map
                   nodeSelector:
                     additionalProperties:
+                      maxLength: 131072
                       type: string
                     description: As in spec.jvb.
+                    maxProperties: 5000
                     type: object
                   podAnnotations:
                     additionalProperties:
+                      maxLength: 131072
                       type: string
                     description: As in spec.jvb.
+                    maxProperties: 5000
                     type: object
                   podLabels:
                     additionalProperties:
+                      maxLength: 131072
                       type: string
                     description: As in spec.jvb.
+                    maxProperties: 5000
                     type: object
                   podTemplate:
                     description: As in spec.jvb.
@@ -5017,6 +5674,7 @@ spec:
                         properties:
                           annotations:
                             additionalProperties:
+                              maxLength: 131072
                               nullable: true
                               type: string
                             maxProperties: 256
@@ -5027,6 +5685,7 @@ spec:
                               rule: self.all(k, !k.matches('^([$]|apps[.]jit[.]si/|app[.]kubernetes[.]io/(name|instance|component|managed-by|part-of)$)'))
                           labels:
                             additionalProperties:
+                              maxLength: 131072
                               nullable: true
                               type: string
                             maxProperties: 256
@@ -5042,6 +5701,7 @@ spec:
                             items:
                               properties:
                                 $patch:
+                                  maxLength: 131072
                                   type: string
                                   x-kubernetes-validations:
                                   - message: 'a container cannot be deleted or replaced:
@@ -5060,9 +5720,11 @@ spec:
                             items:
                               type: object
                               x-kubernetes-preserve-unknown-fields: true
+                            maxItems: 5000
                             nullable: true
                             type: array
                           restartPolicy:
+                            maxLength: 131072
                             type: string
                             x-kubernetes-validations:
                             - message: 'the controller sets the pod''s restartPolicy:
@@ -5072,6 +5734,7 @@ spec:
                             items:
                               type: object
                               x-kubernetes-preserve-unknown-fields: true
+                            maxItems: 5000
                             nullable: true
                             type: array
                         type: object
@@ -5080,6 +5743,7 @@ spec:
                     x-kubernetes-map-type: atomic
                   priorityClassName:
                     description: As in spec.jvb.
+                    maxLength: 131072
                     nullable: true
                     type: string
                   replicas:
@@ -5097,20 +5761,25 @@ spec:
                         items:
                           properties:
                             name:
+                              maxLength: 131072
                               type: string
                             request:
+                              maxLength: 131072
                               type: string
                           required:
                           - name
                           type: object
+                        maxItems: 5000
                         type: array
                       limits:
                         additionalProperties:
                           x-kubernetes-int-or-string: true
+                        maxProperties: 5000
                         type: object
                       requests:
                         additionalProperties:
                           x-kubernetes-int-or-string: true
+                        maxProperties: 5000
                         type: object
                     type: object
                   service:
@@ -5119,8 +5788,10 @@ spec:
                     properties:
                       annotations:
                         additionalProperties:
+                          maxLength: 131072
                           type: string
                         description: As in spec.jvb.
+                        maxProperties: 5000
                         type: object
                       externalTrafficPolicy:
                         description: 'External traffic policy of the Service: `Cluster`
@@ -5164,17 +5835,22 @@ spec:
                     items:
                       properties:
                         effect:
+                          maxLength: 131072
                           type: string
                         key:
+                          maxLength: 131072
                           type: string
                         operator:
+                          maxLength: 131072
                           type: string
                         tolerationSeconds:
                           format: int64
                           type: integer
                         value:
+                          maxLength: 131072
                           type: string
                       type: object
+                    maxItems: 5000
                     type: array
                   topologySpreadConstraints:
                     description: As in spec.jvb.
@@ -5186,26 +5862,35 @@ spec:
                               items:
                                 properties:
                                   key:
+                                    maxLength: 131072
                                     type: string
                                   operator:
+                                    maxLength: 131072
                                     type: string
                                   values:
                                     items:
+                                      maxLength: 131072
                                       type: string
+                                    maxItems: 5000
                                     type: array
                                 required:
                                 - key
                                 - operator
                                 type: object
+                              maxItems: 5000
                               type: array
                             matchLabels:
                               additionalProperties:
+                                maxLength: 131072
                                 type: string
+                              maxProperties: 5000
                               type: object
                           type: object
                         matchLabelKeys:
                           items:
+                            maxLength: 131072
                             type: string
+                          maxItems: 5000
                           type: array
                         maxSkew:
                           format: int32
@@ -5214,41 +5899,53 @@ spec:
                           format: int32
                           type: integer
                         nodeAffinityPolicy:
+                          maxLength: 131072
                           type: string
                         nodeTaintsPolicy:
+                          maxLength: 131072
                           type: string
                         topologyKey:
+                          maxLength: 131072
                           type: string
                         whenUnsatisfiable:
+                          maxLength: 131072
                           type: string
                       required:
                       - maxSkew
                       - topologyKey
                       - whenUnsatisfiable
                       type: object
+                    maxItems: 5000
                     type: array
                   volumeMounts:
                     description: As in spec.jvb.
                     items:
                       properties:
                         mountPath:
+                          maxLength: 131072
                           type: string
                         mountPropagation:
+                          maxLength: 131072
                           type: string
                         name:
+                          maxLength: 131072
                           type: string
                         readOnly:
                           type: boolean
                         recursiveReadOnly:
+                          maxLength: 131072
                           type: string
                         subPath:
+                          maxLength: 131072
                           type: string
                         subPathExpr:
+                          maxLength: 131072
                           type: string
                       required:
                       - mountPath
                       - name
                       type: object
+                    maxItems: 5000
                     type: array
                     x-kubernetes-list-map-keys:
                     - mountPath
@@ -5258,11 +5955,13 @@ spec:
                     items:
                       properties:
                         name:
+                          maxLength: 131072
                           type: string
                       required:
                       - name
                       type: object
                       x-kubernetes-preserve-unknown-fields: true
+                    maxItems: 5000
                     type: array
                     x-kubernetes-list-map-keys:
                     - name
@@ -5331,6 +6030,7 @@ spec:
                         type: string
                       region:
                         description: Region used to sign requests. Defaults to `us-east-1`.
+                        maxLength: 131072
                         nullable: true
                         type: string
                       secret:
@@ -5338,6 +6038,7 @@ spec:
                           `ACCESS_KEY` and `SECRET_KEY` keys.
                         properties:
                           name:
+                            maxLength: 131072
                             type: string
                         required:
                         - name
@@ -5358,16 +6059,20 @@ spec:
                     items:
                       properties:
                         name:
+                          maxLength: 131072
                           type: string
                         value:
+                          maxLength: 131072
                           type: string
                         valueFrom:
                           properties:
                             configMapKeyRef:
                               properties:
                                 key:
+                                  maxLength: 131072
                                   type: string
                                 name:
+                                  maxLength: 131072
                                   type: string
                                 optional:
                                   type: boolean
@@ -5378,8 +6083,10 @@ spec:
                             fieldRef:
                               properties:
                                 apiVersion:
+                                  maxLength: 131072
                                   type: string
                                 fieldPath:
+                                  maxLength: 131072
                                   type: string
                               required:
                               - fieldPath
@@ -5387,11 +6094,13 @@ spec:
                             resourceFieldRef:
                               properties:
                                 containerName:
+                                  maxLength: 131072
                                   type: string
                                 divisor:
                                   nullable: true
                                   x-kubernetes-int-or-string: true
                                 resource:
+                                  maxLength: 131072
                                   type: string
                               required:
                               - resource
@@ -5399,8 +6108,10 @@ spec:
                             secretKeyRef:
                               properties:
                                 key:
+                                  maxLength: 131072
                                   type: string
                                 name:
+                                  maxLength: 131072
                                   type: string
                                 optional:
                                   type: boolean
@@ -5412,6 +6123,7 @@ spec:
                       required:
                       - name
                       type: object
+                    maxItems: 5000
                     type: array
                     x-kubernetes-list-map-keys:
                     - name
@@ -5423,6 +6135,7 @@ spec:
                         configMapRef:
                           properties:
                             name:
+                              maxLength: 131072
                               type: string
                             optional:
                               type: boolean
@@ -5430,10 +6143,12 @@ spec:
                           - name
                           type: object
                         prefix:
+                          maxLength: 131072
                           type: string
                         secretRef:
                           properties:
                             name:
+                              maxLength: 131072
                               type: string
                             optional:
                               type: boolean
@@ -5441,6 +6156,7 @@ spec:
                           - name
                           type: object
                       type: object
+                    maxItems: 5000
                     type: array
                   finalizeScriptCM:
                     description: |-
@@ -5448,12 +6164,14 @@ spec:
                       the recording's directory, and is repeated until it succeeds. The pod is then deleted with its files.
                     properties:
                       name:
+                        maxLength: 131072
                         type: string
                     required:
                     - name
                     type: object
                   image:
                     description: As in spec.jvb.
+                    maxLength: 131072
                     nullable: true
                     type: string
                   imagePullPolicy:
@@ -5469,11 +6187,13 @@ spec:
                     items:
                       properties:
                         name:
+                          maxLength: 131072
                           type: string
                       required:
                       - name
                       type: object
                       x-kubernetes-preserve-unknown-fields: true
+                    maxItems: 5000
                     type: array
                     x-kubernetes-list-map-keys:
                     - name
@@ -5490,18 +6210,24 @@ spec:
                       rule: self >= 0 && self <= 1000
                   nodeSelector:
                     additionalProperties:
+                      maxLength: 131072
                       type: string
                     description: As in spec.jvb.
+                    maxProperties: 5000
                     type: object
                   podAnnotations:
                     additionalProperties:
+                      maxLength: 131072
                       type: string
                     description: As in spec.jvb.
+                    maxProperties: 5000
                     type: object
                   podLabels:
                     additionalProperties:
+                      maxLength: 131072
                       type: string
                     description: As in spec.jvb.
+                    maxProperties: 5000
                     type: object
                   podTemplate:
                     description: As in spec.jvb.
@@ -5511,6 +6237,7 @@ spec:
                         properties:
                           annotations:
                             additionalProperties:
+                              maxLength: 131072
                               nullable: true
                               type: string
                             maxProperties: 256
@@ -5521,6 +6248,7 @@ spec:
                               rule: self.all(k, !k.matches('^([$]|apps[.]jit[.]si/|app[.]kubernetes[.]io/(name|instance|component|managed-by|part-of)$)'))
                           labels:
                             additionalProperties:
+                              maxLength: 131072
                               nullable: true
                               type: string
                             maxProperties: 256
@@ -5536,6 +6264,7 @@ spec:
                             items:
                               properties:
                                 $patch:
+                                  maxLength: 131072
                                   type: string
                                   x-kubernetes-validations:
                                   - message: 'a container cannot be deleted or replaced:
@@ -5554,9 +6283,11 @@ spec:
                             items:
                               type: object
                               x-kubernetes-preserve-unknown-fields: true
+                            maxItems: 5000
                             nullable: true
                             type: array
                           restartPolicy:
+                            maxLength: 131072
                             type: string
                             x-kubernetes-validations:
                             - message: 'the controller sets the pod''s restartPolicy:
@@ -5566,6 +6297,7 @@ spec:
                             items:
                               type: object
                               x-kubernetes-preserve-unknown-fields: true
+                            maxItems: 5000
                             nullable: true
                             type: array
                         type: object
@@ -5574,6 +6306,7 @@ spec:
                     x-kubernetes-map-type: atomic
                   priorityClassName:
                     description: As in spec.jvb.
+                    maxLength: 131072
                     nullable: true
                     type: string
                   recordingDeadline:
@@ -5603,20 +6336,25 @@ spec:
                         items:
                           properties:
                             name:
+                              maxLength: 131072
                               type: string
                             request:
+                              maxLength: 131072
                               type: string
                           required:
                           - name
                           type: object
+                        maxItems: 5000
                         type: array
                       limits:
                         additionalProperties:
                           x-kubernetes-int-or-string: true
+                        maxProperties: 5000
                         type: object
                       requests:
                         additionalProperties:
                           x-kubernetes-int-or-string: true
+                        maxProperties: 5000
                         type: object
                     type: object
                   scaling:
@@ -5892,17 +6630,22 @@ spec:
                     items:
                       properties:
                         effect:
+                          maxLength: 131072
                           type: string
                         key:
+                          maxLength: 131072
                           type: string
                         operator:
+                          maxLength: 131072
                           type: string
                         tolerationSeconds:
                           format: int64
                           type: integer
                         value:
+                          maxLength: 131072
                           type: string
                       type: object
+                    maxItems: 5000
                     type: array
                   topologySpreadConstraints:
                     description: As in spec.jvb.
@@ -5914,26 +6657,35 @@ spec:
                               items:
                                 properties:
                                   key:
+                                    maxLength: 131072
                                     type: string
                                   operator:
+                                    maxLength: 131072
                                     type: string
                                   values:
                                     items:
+                                      maxLength: 131072
                                       type: string
+                                    maxItems: 5000
                                     type: array
                                 required:
                                 - key
                                 - operator
                                 type: object
+                              maxItems: 5000
                               type: array
                             matchLabels:
                               additionalProperties:
+                                maxLength: 131072
                                 type: string
+                              maxProperties: 5000
                               type: object
                           type: object
                         matchLabelKeys:
                           items:
+                            maxLength: 131072
                             type: string
+                          maxItems: 5000
                           type: array
                         maxSkew:
                           format: int32
@@ -5942,41 +6694,53 @@ spec:
                           format: int32
                           type: integer
                         nodeAffinityPolicy:
+                          maxLength: 131072
                           type: string
                         nodeTaintsPolicy:
+                          maxLength: 131072
                           type: string
                         topologyKey:
+                          maxLength: 131072
                           type: string
                         whenUnsatisfiable:
+                          maxLength: 131072
                           type: string
                       required:
                       - maxSkew
                       - topologyKey
                       - whenUnsatisfiable
                       type: object
+                    maxItems: 5000
                     type: array
                   volumeMounts:
                     description: As in spec.jvb.
                     items:
                       properties:
                         mountPath:
+                          maxLength: 131072
                           type: string
                         mountPropagation:
+                          maxLength: 131072
                           type: string
                         name:
+                          maxLength: 131072
                           type: string
                         readOnly:
                           type: boolean
                         recursiveReadOnly:
+                          maxLength: 131072
                           type: string
                         subPath:
+                          maxLength: 131072
                           type: string
                         subPathExpr:
+                          maxLength: 131072
                           type: string
                       required:
                       - mountPath
                       - name
                       type: object
+                    maxItems: 5000
                     type: array
                     x-kubernetes-list-map-keys:
                     - mountPath
@@ -5986,11 +6750,13 @@ spec:
                     items:
                       properties:
                         name:
+                          maxLength: 131072
                           type: string
                       required:
                       - name
                       type: object
                       x-kubernetes-preserve-unknown-fields: true
+                    maxItems: 5000
                     type: array
                     x-kubernetes-list-map-keys:
                     - name
@@ -6024,16 +6790,20 @@ spec:
                     items:
                       properties:
                         name:
+                          maxLength: 131072
                           type: string
                         value:
+                          maxLength: 131072
                           type: string
                         valueFrom:
                           properties:
                             configMapKeyRef:
                               properties:
                                 key:
+                                  maxLength: 131072
                                   type: string
                                 name:
+                                  maxLength: 131072
                                   type: string
                                 optional:
                                   type: boolean
@@ -6044,8 +6814,10 @@ spec:
                             fieldRef:
                               properties:
                                 apiVersion:
+                                  maxLength: 131072
                                   type: string
                                 fieldPath:
+                                  maxLength: 131072
                                   type: string
                               required:
                               - fieldPath
@@ -6053,11 +6825,13 @@ spec:
                             resourceFieldRef:
                               properties:
                                 containerName:
+                                  maxLength: 131072
                                   type: string
                                 divisor:
                                   nullable: true
                                   x-kubernetes-int-or-string: true
                                 resource:
+                                  maxLength: 131072
                                   type: string
                               required:
                               - resource
@@ -6065,8 +6839,10 @@ spec:
                             secretKeyRef:
                               properties:
                                 key:
+                                  maxLength: 131072
                                   type: string
                                 name:
+                                  maxLength: 131072
                                   type: string
                                 optional:
                                   type: boolean
@@ -6078,6 +6854,7 @@ spec:
                       required:
                       - name
                       type: object
+                    maxItems: 5000
                     type: array
                     x-kubernetes-list-map-keys:
                     - name
@@ -6089,6 +6866,7 @@ spec:
                         configMapRef:
                           properties:
                             name:
+                              maxLength: 131072
                               type: string
                             optional:
                               type: boolean
@@ -6096,10 +6874,12 @@ spec:
                           - name
                           type: object
                         prefix:
+                          maxLength: 131072
                           type: string
                         secretRef:
                           properties:
                             name:
+                              maxLength: 131072
                               type: string
                             optional:
                               type: boolean
@@ -6107,9 +6887,11 @@ spec:
                           - name
                           type: object
                       type: object
+                    maxItems: 5000
                     type: array
                   image:
                     description: As in spec.jvb.
+                    maxLength: 131072
                     nullable: true
                     type: string
                   imagePullPolicy:
@@ -6125,29 +6907,37 @@ spec:
                     items:
                       properties:
                         name:
+                          maxLength: 131072
                           type: string
                       required:
                       - name
                       type: object
                       x-kubernetes-preserve-unknown-fields: true
+                    maxItems: 5000
                     type: array
                     x-kubernetes-list-map-keys:
                     - name
                     x-kubernetes-list-type: map
                   nodeSelector:
                     additionalProperties:
+                      maxLength: 131072
                       type: string
                     description: As in spec.jvb.
+                    maxProperties: 5000
                     type: object
                   podAnnotations:
                     additionalProperties:
+                      maxLength: 131072
                       type: string
                     description: As in spec.jvb.
+                    maxProperties: 5000
                     type: object
                   podLabels:
                     additionalProperties:
+                      maxLength: 131072
                       type: string
                     description: As in spec.jvb.
+                    maxProperties: 5000
                     type: object
                   podTemplate:
                     description: As in spec.jvb.
@@ -6157,6 +6947,7 @@ spec:
                         properties:
                           annotations:
                             additionalProperties:
+                              maxLength: 131072
                               nullable: true
                               type: string
                             maxProperties: 256
@@ -6167,6 +6958,7 @@ spec:
                               rule: self.all(k, !k.matches('^([$]|apps[.]jit[.]si/|app[.]kubernetes[.]io/(name|instance|component|managed-by|part-of)$)'))
                           labels:
                             additionalProperties:
+                              maxLength: 131072
                               nullable: true
                               type: string
                             maxProperties: 256
@@ -6182,6 +6974,7 @@ spec:
                             items:
                               properties:
                                 $patch:
+                                  maxLength: 131072
                                   type: string
                                   x-kubernetes-validations:
                                   - message: 'a container cannot be deleted or replaced:
@@ -6200,9 +6993,11 @@ spec:
                             items:
                               type: object
                               x-kubernetes-preserve-unknown-fields: true
+                            maxItems: 5000
                             nullable: true
                             type: array
                           restartPolicy:
+                            maxLength: 131072
                             type: string
                             x-kubernetes-validations:
                             - message: 'the controller sets the pod''s restartPolicy:
@@ -6212,6 +7007,7 @@ spec:
                             items:
                               type: object
                               x-kubernetes-preserve-unknown-fields: true
+                            maxItems: 5000
                             nullable: true
                             type: array
                         type: object
@@ -6220,6 +7016,7 @@ spec:
                     x-kubernetes-map-type: atomic
                   priorityClassName:
                     description: As in spec.jvb.
+                    maxLength: 131072
                     nullable: true
                     type: string
                   resources:
@@ -6229,20 +7026,25 @@ spec:
                         items:
                           properties:
                             name:
+                              maxLength: 131072
                               type: string
                             request:
+                              maxLength: 131072
                               type: string
                           required:
                           - name
                           type: object
+                        maxItems: 5000
                         type: array
                       limits:
                         additionalProperties:
                           x-kubernetes-int-or-string: true
+                        maxProperties: 5000
                         type: object
                       requests:
                         additionalProperties:
                           x-kubernetes-int-or-string: true
+                        maxProperties: 5000
                         type: object
                     type: object
                   secretName:
@@ -6271,17 +7073,22 @@ spec:
                     items:
                       properties:
                         effect:
+                          maxLength: 131072
                           type: string
                         key:
+                          maxLength: 131072
                           type: string
                         operator:
+                          maxLength: 131072
                           type: string
                         tolerationSeconds:
                           format: int64
                           type: integer
                         value:
+                          maxLength: 131072
                           type: string
                       type: object
+                    maxItems: 5000
                     type: array
                   topologySpreadConstraints:
                     description: As in spec.jvb.
@@ -6293,26 +7100,35 @@ spec:
                               items:
                                 properties:
                                   key:
+                                    maxLength: 131072
                                     type: string
                                   operator:
+                                    maxLength: 131072
                                     type: string
                                   values:
                                     items:
+                                      maxLength: 131072
                                       type: string
+                                    maxItems: 5000
                                     type: array
                                 required:
                                 - key
                                 - operator
                                 type: object
+                              maxItems: 5000
                               type: array
                             matchLabels:
                               additionalProperties:
+                                maxLength: 131072
                                 type: string
+                              maxProperties: 5000
                               type: object
                           type: object
                         matchLabelKeys:
                           items:
+                            maxLength: 131072
                             type: string
+                          maxItems: 5000
                           type: array
                         maxSkew:
                           format: int32
@@ -6321,18 +7137,23 @@ spec:
                           format: int32
                           type: integer
                         nodeAffinityPolicy:
+                          maxLength: 131072
                           type: string
                         nodeTaintsPolicy:
+                          maxLength: 131072
                           type: string
                         topologyKey:
+                          maxLength: 131072
                           type: string
                         whenUnsatisfiable:
+                          maxLength: 131072
                           type: string
                       required:
                       - maxSkew
                       - topologyKey
                       - whenUnsatisfiable
                       type: object
+                    maxItems: 5000
                     type: array
                   url:
                     description: |-
@@ -6354,23 +7175,30 @@ spec:
                     items:
                       properties:
                         mountPath:
+                          maxLength: 131072
                           type: string
                         mountPropagation:
+                          maxLength: 131072
                           type: string
                         name:
+                          maxLength: 131072
                           type: string
                         readOnly:
                           type: boolean
                         recursiveReadOnly:
+                          maxLength: 131072
                           type: string
                         subPath:
+                          maxLength: 131072
                           type: string
                         subPathExpr:
+                          maxLength: 131072
                           type: string
                       required:
                       - mountPath
                       - name
                       type: object
+                    maxItems: 5000
                     type: array
                     x-kubernetes-list-map-keys:
                     - mountPath
@@ -6380,11 +7208,13 @@ spec:
                     items:
                       properties:
                         name:
+                          maxLength: 131072
                           type: string
                       required:
                       - name
                       type: object
                       x-kubernetes-preserve-unknown-fields: true
+                    maxItems: 5000
                     type: array
                     x-kubernetes-list-map-keys:
                     - name
@@ -6415,7 +7245,9 @@ spec:
                   `172.16.0.0/12`, `192.168.0.0/16`, `100.64.0.0/10` and `fc00::/7`, with which a claimed address passes no
                   `allow` rule of the proxies.
                 items:
+                  maxLength: 131072
                   type: string
+                maxItems: 5000
                 type: array
               turn:
                 description: 'TURN server that Prosody advertises to clients: an external
@@ -6444,8 +7276,10 @@ spec:
                       TURN server's shared secret (`static-auth-secret` in coturn).
                     properties:
                       key:
+                        maxLength: 131072
                         type: string
                       name:
+                        maxLength: 131072
                         type: string
                       optional:
                         type: boolean
@@ -6463,6 +7297,7 @@ spec:
                         description: |-
                           Image of coturn 4.6 or later. The image must also contain `sh`, `grep` and `sleep`. Defaults to
                           `docker.io/coturn/coturn:4.17.0-r0`.
+                        maxLength: 131072
                         nullable: true
                         type: string
                       resources:
@@ -6474,20 +7309,25 @@ spec:
                             items:
                               properties:
                                 name:
+                                  maxLength: 131072
                                   type: string
                                 request:
+                                  maxLength: 131072
                                   type: string
                               required:
                               - name
                               type: object
+                            maxItems: 5000
                             type: array
                           limits:
                             additionalProperties:
                               x-kubernetes-int-or-string: true
+                            maxProperties: 5000
                             type: object
                           requests:
                             additionalProperties:
                               x-kubernetes-int-or-string: true
+                            maxProperties: 5000
                             type: object
                         type: object
                       service:
@@ -6497,11 +7337,14 @@ spec:
                         properties:
                           annotations:
                             additionalProperties:
+                              maxLength: 131072
                               type: string
                             description: As in spec.jvb.
+                            maxProperties: 5000
                             type: object
                           loadBalancerClass:
                             description: As in spec.jvb.
+                            maxLength: 131072
                             nullable: true
                             type: string
                           nodePort:
@@ -6552,11 +7395,13 @@ spec:
                   rule: '!has(self.server) || !has(self.tls) || self.tls'
               variables:
                 additionalProperties:
+                  maxLength: 131072
                   type: string
                 description: |-
                   Environment variables for the docker-jitsi-meet images. Each variable is passed to the components that read it,
                   and overrides the value that the controller generates, except for values from Secrets, such as the XMPP
                   passwords. Values are not escaped. See "Special characters" in docs/reference/controller.md.
+                maxProperties: 5000
                 type: object
               visitors:
                 description: |-
@@ -6586,16 +7431,20 @@ spec:
                     items:
                       properties:
                         name:
+                          maxLength: 131072
                           type: string
                         value:
+                          maxLength: 131072
                           type: string
                         valueFrom:
                           properties:
                             configMapKeyRef:
                               properties:
                                 key:
+                                  maxLength: 131072
                                   type: string
                                 name:
+                                  maxLength: 131072
                                   type: string
                                 optional:
                                   type: boolean
@@ -6606,8 +7455,10 @@ spec:
                             fieldRef:
                               properties:
                                 apiVersion:
+                                  maxLength: 131072
                                   type: string
                                 fieldPath:
+                                  maxLength: 131072
                                   type: string
                               required:
                               - fieldPath
@@ -6615,11 +7466,13 @@ spec:
                             resourceFieldRef:
                               properties:
                                 containerName:
+                                  maxLength: 131072
                                   type: string
                                 divisor:
                                   nullable: true
                                   x-kubernetes-int-or-string: true
                                 resource:
+                                  maxLength: 131072
                                   type: string
                               required:
                               - resource
@@ -6627,8 +7480,10 @@ spec:
                             secretKeyRef:
                               properties:
                                 key:
+                                  maxLength: 131072
                                   type: string
                                 name:
+                                  maxLength: 131072
                                   type: string
                                 optional:
                                   type: boolean
@@ -6640,6 +7495,7 @@ spec:
                       required:
                       - name
                       type: object
+                    maxItems: 5000
                     type: array
                     x-kubernetes-list-map-keys:
                     - name
@@ -6651,6 +7507,7 @@ spec:
                         configMapRef:
                           properties:
                             name:
+                              maxLength: 131072
                               type: string
                             optional:
                               type: boolean
@@ -6658,10 +7515,12 @@ spec:
                           - name
                           type: object
                         prefix:
+                          maxLength: 131072
                           type: string
                         secretRef:
                           properties:
                             name:
+                              maxLength: 131072
                               type: string
                             optional:
                               type: boolean
@@ -6669,9 +7528,11 @@ spec:
                           - name
                           type: object
                       type: object
+                    maxItems: 5000
                     type: array
                   image:
                     description: As in spec.jvb.
+                    maxLength: 131072
                     nullable: true
                     type: string
                   imagePullPolicy:
@@ -6687,19 +7548,23 @@ spec:
                     items:
                       properties:
                         name:
+                          maxLength: 131072
                           type: string
                       required:
                       - name
                       type: object
                       x-kubernetes-preserve-unknown-fields: true
+                    maxItems: 5000
                     type: array
                     x-kubernetes-list-map-keys:
                     - name
                     x-kubernetes-list-type: map
                   nodeSelector:
                     additionalProperties:
+                      maxLength: 131072
                       type: string
                     description: As in spec.jvb.
+                    maxProperties: 5000
                     type: object
                   nodes:
                     description: |-
@@ -6722,13 +7587,17 @@ spec:
                       rule: self >= 1 && self <= 10000
                   podAnnotations:
                     additionalProperties:
+                      maxLength: 131072
                       type: string
                     description: As in spec.jvb.
+                    maxProperties: 5000
                     type: object
                   podLabels:
                     additionalProperties:
+                      maxLength: 131072
                       type: string
                     description: As in spec.jvb.
+                    maxProperties: 5000
                     type: object
                   podTemplate:
                     description: As in spec.jvb.
@@ -6738,6 +7607,7 @@ spec:
                         properties:
                           annotations:
                             additionalProperties:
+                              maxLength: 131072
                               nullable: true
                               type: string
                             maxProperties: 256
@@ -6748,6 +7618,7 @@ spec:
                               rule: self.all(k, !k.matches('^([$]|apps[.]jit[.]si/|app[.]kubernetes[.]io/(name|instance|component|managed-by|part-of)$)'))
                           labels:
                             additionalProperties:
+                              maxLength: 131072
                               nullable: true
                               type: string
                             maxProperties: 256
@@ -6763,6 +7634,7 @@ spec:
                             items:
                               properties:
                                 $patch:
+                                  maxLength: 131072
                                   type: string
                                   x-kubernetes-validations:
                                   - message: 'a container cannot be deleted or replaced:
@@ -6781,9 +7653,11 @@ spec:
                             items:
                               type: object
                               x-kubernetes-preserve-unknown-fields: true
+                            maxItems: 5000
                             nullable: true
                             type: array
                           restartPolicy:
+                            maxLength: 131072
                             type: string
                             x-kubernetes-validations:
                             - message: 'the controller sets the pod''s restartPolicy:
@@ -6793,6 +7667,7 @@ spec:
                             items:
                               type: object
                               x-kubernetes-preserve-unknown-fields: true
+                            maxItems: 5000
                             nullable: true
                             type: array
                         type: object
@@ -6801,6 +7676,7 @@ spec:
                     x-kubernetes-map-type: atomic
                   priorityClassName:
                     description: As in spec.jvb.
+                    maxLength: 131072
                     nullable: true
                     type: string
                   resources:
@@ -6810,20 +7686,25 @@ spec:
                         items:
                           properties:
                             name:
+                              maxLength: 131072
                               type: string
                             request:
+                              maxLength: 131072
                               type: string
                           required:
                           - name
                           type: object
+                        maxItems: 5000
                         type: array
                       limits:
                         additionalProperties:
                           x-kubernetes-int-or-string: true
+                        maxProperties: 5000
                         type: object
                       requests:
                         additionalProperties:
                           x-kubernetes-int-or-string: true
+                        maxProperties: 5000
                         type: object
                     type: object
                   serviceAccountName:
@@ -6840,17 +7721,22 @@ spec:
                     items:
                       properties:
                         effect:
+                          maxLength: 131072
                           type: string
                         key:
+                          maxLength: 131072
                           type: string
                         operator:
+                          maxLength: 131072
                           type: string
                         tolerationSeconds:
                           format: int64
                           type: integer
                         value:
+                          maxLength: 131072
                           type: string
                       type: object
+                    maxItems: 5000
                     type: array
                   topologySpreadConstraints:
                     description: As in spec.jvb.
@@ -6862,26 +7748,35 @@ spec:
                               items:
                                 properties:
                                   key:
+                                    maxLength: 131072
                                     type: string
                                   operator:
+                                    maxLength: 131072
                                     type: string
                                   values:
                                     items:
+                                      maxLength: 131072
                                       type: string
+                                    maxItems: 5000
                                     type: array
                                 required:
                                 - key
                                 - operator
                                 type: object
+                              maxItems: 5000
                               type: array
                             matchLabels:
                               additionalProperties:
+                                maxLength: 131072
                                 type: string
+                              maxProperties: 5000
                               type: object
                           type: object
                         matchLabelKeys:
                           items:
+                            maxLength: 131072
                             type: string
+                          maxItems: 5000
                           type: array
                         maxSkew:
                           format: int32
@@ -6890,41 +7785,53 @@ spec:
                           format: int32
                           type: integer
                         nodeAffinityPolicy:
+                          maxLength: 131072
                           type: string
                         nodeTaintsPolicy:
+                          maxLength: 131072
                           type: string
                         topologyKey:
+                          maxLength: 131072
                           type: string
                         whenUnsatisfiable:
+                          maxLength: 131072
                           type: string
                       required:
                       - maxSkew
                       - topologyKey
                       - whenUnsatisfiable
                       type: object
+                    maxItems: 5000
                     type: array
                   volumeMounts:
                     description: As in spec.jvb.
                     items:
                       properties:
                         mountPath:
+                          maxLength: 131072
                           type: string
                         mountPropagation:
+                          maxLength: 131072
                           type: string
                         name:
+                          maxLength: 131072
                           type: string
                         readOnly:
                           type: boolean
                         recursiveReadOnly:
+                          maxLength: 131072
                           type: string
                         subPath:
+                          maxLength: 131072
                           type: string
                         subPathExpr:
+                          maxLength: 131072
                           type: string
                       required:
                       - mountPath
                       - name
                       type: object
+                    maxItems: 5000
                     type: array
                     x-kubernetes-list-map-keys:
                     - mountPath
@@ -6934,11 +7841,13 @@ spec:
                     items:
                       properties:
                         name:
+                          maxLength: 131072
                           type: string
                       required:
                       - name
                       type: object
                       x-kubernetes-preserve-unknown-fields: true
+                    maxItems: 5000
                     type: array
                     x-kubernetes-list-map-keys:
                     - name
@@ -6958,6 +7867,7 @@ spec:
                       replaces `body.html`.
                     properties:
                       name:
+                        maxLength: 131072
                         type: string
                     required:
                     - name
@@ -6969,6 +7879,7 @@ spec:
                       `interface_config.js`.
                     properties:
                       name:
+                        maxLength: 131072
                         type: string
                     required:
                     - name
@@ -6978,6 +7889,7 @@ spec:
                       is appended to `config.js`.
                     properties:
                       name:
+                        maxLength: 131072
                         type: string
                     required:
                     - name
@@ -6987,6 +7899,7 @@ spec:
                       whose content is appended to `interface_config.js`.
                     properties:
                       name:
+                        maxLength: 131072
                         type: string
                     required:
                     - name
@@ -6996,6 +7909,7 @@ spec:
                       replaces `title.html`.
                     properties:
                       name:
+                        maxLength: 131072
                         type: string
                     required:
                     - name
@@ -7008,16 +7922,20 @@ spec:
                     items:
                       properties:
                         name:
+                          maxLength: 131072
                           type: string
                         value:
+                          maxLength: 131072
                           type: string
                         valueFrom:
                           properties:
                             configMapKeyRef:
                               properties:
                                 key:
+                                  maxLength: 131072
                                   type: string
                                 name:
+                                  maxLength: 131072
                                   type: string
                                 optional:
                                   type: boolean
@@ -7028,8 +7946,10 @@ spec:
                             fieldRef:
                               properties:
                                 apiVersion:
+                                  maxLength: 131072
                                   type: string
                                 fieldPath:
+                                  maxLength: 131072
                                   type: string
                               required:
                               - fieldPath
@@ -7037,11 +7957,13 @@ spec:
                             resourceFieldRef:
                               properties:
                                 containerName:
+                                  maxLength: 131072
                                   type: string
                                 divisor:
                                   nullable: true
                                   x-kubernetes-int-or-string: true
                                 resource:
+                                  maxLength: 131072
                                   type: string
                               required:
                               - resource
@@ -7049,8 +7971,10 @@ spec:
                             secretKeyRef:
                               properties:
                                 key:
+                                  maxLength: 131072
                                   type: string
                                 name:
+                                  maxLength: 131072
                                   type: string
                                 optional:
                                   type: boolean
@@ -7062,6 +7986,7 @@ spec:
                       required:
                       - name
                       type: object
+                    maxItems: 5000
                     type: array
                     x-kubernetes-list-map-keys:
                     - name
@@ -7073,6 +7998,7 @@ spec:
                         configMapRef:
                           properties:
                             name:
+                              maxLength: 131072
                               type: string
                             optional:
                               type: boolean
@@ -7080,10 +8006,12 @@ spec:
                           - name
                           type: object
                         prefix:
+                          maxLength: 131072
                           type: string
                         secretRef:
                           properties:
                             name:
+                              maxLength: 131072
                               type: string
                             optional:
                               type: boolean
@@ -7091,6 +8019,7 @@ spec:
                           - name
                           type: object
                       type: object
+                    maxItems: 5000
                     type: array
                   externalScaling:
                     description: |-
@@ -7099,6 +8028,7 @@ spec:
                     type: boolean
                   image:
                     description: As in spec.jvb.
+                    maxLength: 131072
                     nullable: true
                     type: string
                   imagePullPolicy:
@@ -7114,29 +8044,37 @@ spec:
                     items:
                       properties:
                         name:
+                          maxLength: 131072
                           type: string
                       required:
                       - name
                       type: object
                       x-kubernetes-preserve-unknown-fields: true
+                    maxItems: 5000
                     type: array
                     x-kubernetes-list-map-keys:
                     - name
                     x-kubernetes-list-type: map
                   nodeSelector:
                     additionalProperties:
+                      maxLength: 131072
                       type: string
                     description: As in spec.jvb.
+                    maxProperties: 5000
                     type: object
                   podAnnotations:
                     additionalProperties:
+                      maxLength: 131072
                       type: string
                     description: As in spec.jvb.
+                    maxProperties: 5000
                     type: object
                   podLabels:
                     additionalProperties:
+                      maxLength: 131072
                       type: string
                     description: As in spec.jvb.
+                    maxProperties: 5000
                     type: object
                   podTemplate:
                     description: As in spec.jvb.
@@ -7146,6 +8084,7 @@ spec:
                         properties:
                           annotations:
                             additionalProperties:
+                              maxLength: 131072
                               nullable: true
                               type: string
                             maxProperties: 256
@@ -7156,6 +8095,7 @@ spec:
                               rule: self.all(k, !k.matches('^([$]|apps[.]jit[.]si/|app[.]kubernetes[.]io/(name|instance|component|managed-by|part-of)$)'))
                           labels:
                             additionalProperties:
+                              maxLength: 131072
                               nullable: true
                               type: string
                             maxProperties: 256
@@ -7171,6 +8111,7 @@ spec:
                             items:
                               properties:
                                 $patch:
+                                  maxLength: 131072
                                   type: string
                                   x-kubernetes-validations:
                                   - message: 'a container cannot be deleted or replaced:
@@ -7189,9 +8130,11 @@ spec:
                             items:
                               type: object
                               x-kubernetes-preserve-unknown-fields: true
+                            maxItems: 5000
                             nullable: true
                             type: array
                           restartPolicy:
+                            maxLength: 131072
                             type: string
                             x-kubernetes-validations:
                             - message: 'the controller sets the pod''s restartPolicy:
@@ -7201,6 +8144,7 @@ spec:
                             items:
                               type: object
                               x-kubernetes-preserve-unknown-fields: true
+                            maxItems: 5000
                             nullable: true
                             type: array
                         type: object
@@ -7209,6 +8153,7 @@ spec:
                     x-kubernetes-map-type: atomic
                   priorityClassName:
                     description: As in spec.jvb.
+                    maxLength: 131072
                     nullable: true
                     type: string
                   replicas:
@@ -7228,20 +8173,25 @@ spec:
                         items:
                           properties:
                             name:
+                              maxLength: 131072
                               type: string
                             request:
+                              maxLength: 131072
                               type: string
                           required:
                           - name
                           type: object
+                        maxItems: 5000
                         type: array
                       limits:
                         additionalProperties:
                           x-kubernetes-int-or-string: true
+                        maxProperties: 5000
                         type: object
                       requests:
                         additionalProperties:
                           x-kubernetes-int-or-string: true
+                        maxProperties: 5000
                         type: object
                     type: object
                   serviceAccountName:
@@ -7258,17 +8208,22 @@ spec:
                     items:
                       properties:
                         effect:
+                          maxLength: 131072
                           type: string
                         key:
+                          maxLength: 131072
                           type: string
                         operator:
+                          maxLength: 131072
                           type: string
                         tolerationSeconds:
                           format: int64
                           type: integer
                         value:
+                          maxLength: 131072
                           type: string
                       type: object
+                    maxItems: 5000
                     type: array
                   topologySpreadConstraints:
                     description: As in spec.jvb.
@@ -7280,26 +8235,35 @@ spec:
                               items:
                                 properties:
                                   key:
+                                    maxLength: 131072
                                     type: string
                                   operator:
+                                    maxLength: 131072
                                     type: string
                                   values:
                                     items:
+                                      maxLength: 131072
                                       type: string
+                                    maxItems: 5000
                                     type: array
                                 required:
                                 - key
                                 - operator
                                 type: object
+                              maxItems: 5000
                               type: array
                             matchLabels:
                               additionalProperties:
+                                maxLength: 131072
                                 type: string
+                              maxProperties: 5000
                               type: object
                           type: object
                         matchLabelKeys:
                           items:
+                            maxLength: 131072
                             type: string
+                          maxItems: 5000
                           type: array
                         maxSkew:
                           format: int32
@@ -7308,41 +8272,53 @@ spec:
                           format: int32
                           type: integer
                         nodeAffinityPolicy:
+                          maxLength: 131072
                           type: string
                         nodeTaintsPolicy:
+                          maxLength: 131072
                           type: string
                         topologyKey:
+                          maxLength: 131072
                           type: string
                         whenUnsatisfiable:
+                          maxLength: 131072
                           type: string
                       required:
                       - maxSkew
                       - topologyKey
                       - whenUnsatisfiable
                       type: object
+                    maxItems: 5000
                     type: array
                   volumeMounts:
                     description: As in spec.jvb.
                     items:
                       properties:
                         mountPath:
+                          maxLength: 131072
                           type: string
                         mountPropagation:
+                          maxLength: 131072
                           type: string
                         name:
+                          maxLength: 131072
                           type: string
                         readOnly:
                           type: boolean
                         recursiveReadOnly:
+                          maxLength: 131072
                           type: string
                         subPath:
+                          maxLength: 131072
                           type: string
                         subPathExpr:
+                          maxLength: 131072
                           type: string
                       required:
                       - mountPath
                       - name
                       type: object
+                    maxItems: 5000
                     type: array
                     x-kubernetes-list-map-keys:
                     - mountPath
@@ -7352,11 +8328,13 @@ spec:
                     items:
                       properties:
                         name:
+                          maxLength: 131072
                           type: string
                       required:
                       - name
                       type: object
                       x-kubernetes-preserve-unknown-fields: true
+                    maxItems: 5000
                     type: array
                     x-kubernetes-list-map-keys:
                     - name
@@ -7383,16 +8361,20 @@ spec:
                     items:
                       properties:
                         name:
+                          maxLength: 131072
                           type: string
                         value:
+                          maxLength: 131072
                           type: string
                         valueFrom:
                           properties:
                             configMapKeyRef:
                               properties:
                                 key:
+                                  maxLength: 131072
                                   type: string
                                 name:
+                                  maxLength: 131072
                                   type: string
                                 optional:
                                   type: boolean
@@ -7403,8 +8385,10 @@ spec:
                             fieldRef:
                               properties:
                                 apiVersion:
+                                  maxLength: 131072
                                   type: string
                                 fieldPath:
+                                  maxLength: 131072
                                   type: string
                               required:
                               - fieldPath
@@ -7412,11 +8396,13 @@ spec:
                             resourceFieldRef:
                               properties:
                                 containerName:
+                                  maxLength: 131072
                                   type: string
                                 divisor:
                                   nullable: true
                                   x-kubernetes-int-or-string: true
                                 resource:
+                                  maxLength: 131072
                                   type: string
                               required:
                               - resource
@@ -7424,8 +8410,10 @@ spec:
                             secretKeyRef:
                               properties:
                                 key:
+                                  maxLength: 131072
                                   type: string
                                 name:
+                                  maxLength: 131072
                                   type: string
                                 optional:
                                   type: boolean
@@ -7437,6 +8425,7 @@ spec:
                       required:
                       - name
                       type: object
+                    maxItems: 5000
                     type: array
                     x-kubernetes-list-map-keys:
                     - name
@@ -7448,6 +8437,7 @@ spec:
                         configMapRef:
                           properties:
                             name:
+                              maxLength: 131072
                               type: string
                             optional:
                               type: boolean
@@ -7455,10 +8445,12 @@ spec:
                           - name
                           type: object
                         prefix:
+                          maxLength: 131072
                           type: string
                         secretRef:
                           properties:
                             name:
+                              maxLength: 131072
                               type: string
                             optional:
                               type: boolean
@@ -7466,9 +8458,11 @@ spec:
                           - name
                           type: object
                       type: object
+                    maxItems: 5000
                     type: array
                   image:
                     description: As in spec.jvb.
+                    maxLength: 131072
                     nullable: true
                     type: string
                   imagePullPolicy:
@@ -7484,29 +8478,37 @@ spec:
                     items:
                       properties:
                         name:
+                          maxLength: 131072
                           type: string
                       required:
                       - name
                       type: object
                       x-kubernetes-preserve-unknown-fields: true
+                    maxItems: 5000
                     type: array
                     x-kubernetes-list-map-keys:
                     - name
                     x-kubernetes-list-type: map
                   nodeSelector:
                     additionalProperties:
+                      maxLength: 131072
                       type: string
                     description: As in spec.jvb.
+                    maxProperties: 5000
                     type: object
                   podAnnotations:
                     additionalProperties:
+                      maxLength: 131072
                       type: string
                     description: As in spec.jvb.
+                    maxProperties: 5000
                     type: object
                   podLabels:
                     additionalProperties:
+                      maxLength: 131072
                       type: string
                     description: As in spec.jvb.
+                    maxProperties: 5000
                     type: object
                   podTemplate:
                     description: As in spec.jvb.
@@ -7516,6 +8518,7 @@ spec:
                         properties:
                           annotations:
                             additionalProperties:
+                              maxLength: 131072
                               nullable: true
                               type: string
                             maxProperties: 256
@@ -7526,6 +8529,7 @@ spec:
                               rule: self.all(k, !k.matches('^([$]|apps[.]jit[.]si/|app[.]kubernetes[.]io/(name|instance|component|managed-by|part-of)$)'))
                           labels:
                             additionalProperties:
+                              maxLength: 131072
                               nullable: true
                               type: string
                             maxProperties: 256
@@ -7541,6 +8545,7 @@ spec:
                             items:
                               properties:
                                 $patch:
+                                  maxLength: 131072
                                   type: string
                                   x-kubernetes-validations:
                                   - message: 'a container cannot be deleted or replaced:
@@ -7559,9 +8564,11 @@ spec:
                             items:
                               type: object
                               x-kubernetes-preserve-unknown-fields: true
+                            maxItems: 5000
                             nullable: true
                             type: array
                           restartPolicy:
+                            maxLength: 131072
                             type: string
                             x-kubernetes-validations:
                             - message: 'the controller sets the pod''s restartPolicy:
@@ -7571,6 +8578,7 @@ spec:
                             items:
                               type: object
                               x-kubernetes-preserve-unknown-fields: true
+                            maxItems: 5000
                             nullable: true
                             type: array
                         type: object
@@ -7579,6 +8587,7 @@ spec:
                     x-kubernetes-map-type: atomic
                   priorityClassName:
                     description: As in spec.jvb.
+                    maxLength: 131072
                     nullable: true
                     type: string
                   resources:
@@ -7588,20 +8597,25 @@ spec:
                         items:
                           properties:
                             name:
+                              maxLength: 131072
                               type: string
                             request:
+                              maxLength: 131072
                               type: string
                           required:
                           - name
                           type: object
+                        maxItems: 5000
                         type: array
                       limits:
                         additionalProperties:
                           x-kubernetes-int-or-string: true
+                        maxProperties: 5000
                         type: object
                       requests:
                         additionalProperties:
                           x-kubernetes-int-or-string: true
+                        maxProperties: 5000
                         type: object
                     type: object
                   serviceAccountName:
@@ -7618,17 +8632,22 @@ spec:
                     items:
                       properties:
                         effect:
+                          maxLength: 131072
                           type: string
                         key:
+                          maxLength: 131072
                           type: string
                         operator:
+                          maxLength: 131072
                           type: string
                         tolerationSeconds:
                           format: int64
                           type: integer
                         value:
+                          maxLength: 131072
                           type: string
                       type: object
+                    maxItems: 5000
                     type: array
                   topologySpreadConstraints:
                     description: As in spec.jvb.
@@ -7640,26 +8659,35 @@ spec:
                               items:
                                 properties:
                                   key:
+                                    maxLength: 131072
                                     type: string
                                   operator:
+                                    maxLength: 131072
                                     type: string
                                   values:
                                     items:
+                                      maxLength: 131072
                                       type: string
+                                    maxItems: 5000
                                     type: array
                                 required:
                                 - key
                                 - operator
                                 type: object
+                              maxItems: 5000
                               type: array
                             matchLabels:
                               additionalProperties:
+                                maxLength: 131072
                                 type: string
+                              maxProperties: 5000
                               type: object
                           type: object
                         matchLabelKeys:
                           items:
+                            maxLength: 131072
                             type: string
+                          maxItems: 5000
                           type: array
                         maxSkew:
                           format: int32
@@ -7668,41 +8696,53 @@ spec:
                           format: int32
                           type: integer
                         nodeAffinityPolicy:
+                          maxLength: 131072
                           type: string
                         nodeTaintsPolicy:
+                          maxLength: 131072
                           type: string
                         topologyKey:
+                          maxLength: 131072
                           type: string
                         whenUnsatisfiable:
+                          maxLength: 131072
                           type: string
                       required:
                       - maxSkew
                       - topologyKey
                       - whenUnsatisfiable
                       type: object
+                    maxItems: 5000
                     type: array
                   volumeMounts:
                     description: As in spec.jvb.
                     items:
                       properties:
                         mountPath:
+                          maxLength: 131072
                           type: string
                         mountPropagation:
+                          maxLength: 131072
                           type: string
                         name:
+                          maxLength: 131072
                           type: string
                         readOnly:
                           type: boolean
                         recursiveReadOnly:
+                          maxLength: 131072
                           type: string
                         subPath:
+                          maxLength: 131072
                           type: string
                         subPathExpr:
+                          maxLength: 131072
                           type: string
                       required:
                       - mountPath
                       - name
                       type: object
+                    maxItems: 5000
                     type: array
                     x-kubernetes-list-map-keys:
                     - mountPath
@@ -7712,11 +8752,13 @@ spec:
                     items:
                       properties:
                         name:
+                          maxLength: 131072
                           type: string
                       required:
                       - name
                       type: object
                       x-kubernetes-preserve-unknown-fields: true
+                    maxItems: 5000
                     type: array
                     x-kubernetes-list-map-keys:
                     - name
@@ -8132,15 +9174,19 @@ spec:
                 type: object
               commonAnnotations:
                 additionalProperties:
+                  maxLength: 131072
                   type: string
                 description: Annotations for all generated objects except pods. Changing
                   them restarts nothing. For pods, use `podTemplate`.
+                maxProperties: 5000
                 type: object
               commonLabels:
                 additionalProperties:
+                  maxLength: 131072
                   type: string
                 description: Labels for all generated objects except pods. Changing
                   them restarts nothing. For pods, use `podTemplate`.
+                maxProperties: 5000
                 type: object
               disableDisruptionBudgets:
                 description: |-
@@ -8150,8 +9196,8 @@ spec:
               disableGracefulUpgrade:
                 description: |-
                   Applies changes to Prosody and Jicofo immediately, which interrupts running conferences. If false, the
-                  controller applies such changes by draining and replacing the shards one at a time. A standalone shard waits
-                  until it has no conferences. Defaults to false.
+                  controller applies such changes by draining and replacing the shards. A standalone shard waits until it has no
+                  conferences. Defaults to false.
                 type: boolean
               domain:
                 description: |-
@@ -8533,8 +9579,10 @@ spec:
                       type: object
                     tags:
                       additionalProperties:
+                        maxLength: 131072
                         type: string
                       description: Tags for filtering scaling groups in the REST API.
+                      maxProperties: 5000
                       type: object
                   required:
                   - kind
@@ -8562,12 +9610,14 @@ spec:
                     description: |-
                       Registry and repository prefix of the images. Defaults to `ghcr.io/jitsi`. You can change the default with the
                       controller's `--image-registry` flag.
+                    maxLength: 131072
                     nullable: true
                     type: string
                   tag:
                     description: |-
                       Tag to use for all Jitsi images. The tag must be `stable-11146-2` or later. Defaults to `stable-11509-1`. A
                       resource keeps its first default when the controller is updated, unless that has the flag `--image-tag`.
+                    maxLength: 131072
                     nullable: true
                     type: string
                 type: object
@@ -8576,10 +9626,12 @@ spec:
                 items:
                   properties:
                     name:
+                      maxLength: 131072
                       type: string
                   required:
                   - name
                   type: object
+                maxItems: 5000
                 type: array
               jibri:
                 description: |-
@@ -8610,6 +9662,7 @@ spec:
                         type: string
                       region:
                         description: Region used to sign requests. Defaults to `us-east-1`.
+                        maxLength: 131072
                         nullable: true
                         type: string
                       secret:
@@ -8617,6 +9670,7 @@ spec:
                           `ACCESS_KEY` and `SECRET_KEY` keys.
                         properties:
                           name:
+                            maxLength: 131072
                             type: string
                         required:
                         - name
@@ -8637,16 +9691,20 @@ spec:
                     items:
                       properties:
                         name:
+                          maxLength: 131072
                           type: string
                         value:
+                          maxLength: 131072
                           type: string
                         valueFrom:
                           properties:
                             configMapKeyRef:
                               properties:
                                 key:
+                                  maxLength: 131072
                                   type: string
                                 name:
+                                  maxLength: 131072
                                   type: string
                                 optional:
                                   type: boolean
@@ -8657,8 +9715,10 @@ spec:
                             fieldRef:
                               properties:
                                 apiVersion:
+                                  maxLength: 131072
                                   type: string
                                 fieldPath:
+                                  maxLength: 131072
                                   type: string
                               required:
                               - fieldPath
@@ -8666,11 +9726,13 @@ spec:
                             resourceFieldRef:
                               properties:
                                 containerName:
+                                  maxLength: 131072
                                   type: string
                                 divisor:
                                   nullable: true
                                   x-kubernetes-int-or-string: true
                                 resource:
+                                  maxLength: 131072
                                   type: string
                               required:
                               - resource
@@ -8678,8 +9740,10 @@ spec:
                             secretKeyRef:
                               properties:
                                 key:
+                                  maxLength: 131072
                                   type: string
                                 name:
+                                  maxLength: 131072
                                   type: string
                                 optional:
                                   type: boolean
@@ -8691,6 +9755,7 @@ spec:
                       required:
                       - name
                       type: object
+                    maxItems: 5000
                     type: array
                     x-kubernetes-list-map-keys:
                     - name
@@ -8702,6 +9767,7 @@ spec:
                         configMapRef:
                           properties:
                             name:
+                              maxLength: 131072
                               type: string
                             optional:
                               type: boolean
@@ -8709,10 +9775,12 @@ spec:
                           - name
                           type: object
                         prefix:
+                          maxLength: 131072
                           type: string
                         secretRef:
                           properties:
                             name:
+                              maxLength: 131072
                               type: string
                             optional:
                               type: boolean
@@ -8720,6 +9788,7 @@ spec:
                           - name
                           type: object
                       type: object
+                    maxItems: 5000
                     type: array
                   finalizeScriptCM:
                     description: |-
@@ -8727,12 +9796,14 @@ spec:
                       the recording's directory, and is repeated until it succeeds. The pod is then deleted with its files.
                     properties:
                       name:
+                        maxLength: 131072
                         type: string
                     required:
                     - name
                     type: object
                   image:
                     description: As in spec.jvb.
+                    maxLength: 131072
                     nullable: true
                     type: string
                   imagePullPolicy:
@@ -8748,11 +9819,13 @@ spec:
                     items:
                       properties:
                         name:
+                          maxLength: 131072
                           type: string
                       required:
                       - name
                       type: object
                       x-kubernetes-preserve-unknown-fields: true
+                    maxItems: 5000
                     type: array
                     x-kubernetes-list-map-keys:
                     - name
@@ -8769,18 +9842,24 @@ spec:
                       rule: self >= 0 && self <= 1000
                   nodeSelector:
                     additionalProperties:
+                      maxLength: 131072
                       type: string
                     description: As in spec.jvb.
+                    maxProperties: 5000
                     type: object
                   podAnnotations:
                     additionalProperties:
+                      maxLength: 131072
                       type: string
                     description: As in spec.jvb.
+                    maxProperties: 5000
                     type: object
                   podLabels:
                     additionalProperties:
+                      maxLength: 131072
                       type: string
                     description: As in spec.jvb.
+                    maxProperties: 5000
                     type: object
                   podTemplate:
                     description: As in spec.jvb.
@@ -8790,6 +9869,7 @@ spec:
                         properties:
                           annotations:
                             additionalProperties:
+                              maxLength: 131072
                               nullable: true
                               type: string
                             maxProperties: 256
@@ -8800,6 +9880,7 @@ spec:
                               rule: self.all(k, !k.matches('^([$]|apps[.]jit[.]si/|app[.]kubernetes[.]io/(name|instance|component|managed-by|part-of)$)'))
                           labels:
                             additionalProperties:
+                              maxLength: 131072
                               nullable: true
                               type: string
                             maxProperties: 256
@@ -8815,6 +9896,7 @@ spec:
                             items:
                               properties:
                                 $patch:
+                                  maxLength: 131072
                                   type: string
                                   x-kubernetes-validations:
                                   - message: 'a container cannot be deleted or replaced:
@@ -8833,9 +9915,11 @@ spec:
                             items:
                               type: object
                               x-kubernetes-preserve-unknown-fields: true
+                            maxItems: 5000
                             nullable: true
                             type: array
                           restartPolicy:
+                            maxLength: 131072
                             type: string
                             x-kubernetes-validations:
                             - message: 'the controller sets the pod''s restartPolicy:
@@ -8845,6 +9929,7 @@ spec:
                             items:
                               type: object
                               x-kubernetes-preserve-unknown-fields: true
+                            maxItems: 5000
                             nullable: true
                             type: array
                         type: object
@@ -8853,6 +9938,7 @@ spec:
                     x-kubernetes-map-type: atomic
                   priorityClassName:
                     description: As in spec.jvb.
+                    maxLength: 131072
                     nullable: true
                     type: string
                   recordingDeadline:
@@ -8882,20 +9968,25 @@ spec:
                         items:
                           properties:
                             name:
+                              maxLength: 131072
                               type: string
                             request:
+                              maxLength: 131072
                               type: string
                           required:
                           - name
                           type: object
+                        maxItems: 5000
                         type: array
                       limits:
                         additionalProperties:
                           x-kubernetes-int-or-string: true
+                        maxProperties: 5000
                         type: object
                       requests:
                         additionalProperties:
                           x-kubernetes-int-or-string: true
+                        maxProperties: 5000
                         type: object
                     type: object
                   scaling:
@@ -9171,17 +10262,22 @@ spec:
                     items:
                       properties:
                         effect:
+                          maxLength: 131072
                           type: string
                         key:
+                          maxLength: 131072
                           type: string
                         operator:
+                          maxLength: 131072
                           type: string
                         tolerationSeconds:
                           format: int64
                           type: integer
                         value:
+                          maxLength: 131072
                           type: string
                       type: object
+                    maxItems: 5000
                     type: array
                   topologySpreadConstraints:
                     description: As in spec.jvb.
@@ -9193,26 +10289,35 @@ spec:
                               items:
                                 properties:
                                   key:
+                                    maxLength: 131072
                                     type: string
                                   operator:
+                                    maxLength: 131072
                                     type: string
                                   values:
                                     items:
+                                      maxLength: 131072
                                       type: string
+                                    maxItems: 5000
                                     type: array
                                 required:
                                 - key
                                 - operator
                                 type: object
+                              maxItems: 5000
                               type: array
                             matchLabels:
                               additionalProperties:
+                                maxLength: 131072
                                 type: string
+                              maxProperties: 5000
                               type: object
                           type: object
                         matchLabelKeys:
                           items:
+                            maxLength: 131072
                             type: string
+                          maxItems: 5000
                           type: array
                         maxSkew:
                           format: int32
@@ -9221,41 +10326,53 @@ spec:
                           format: int32
                           type: integer
                         nodeAffinityPolicy:
+                          maxLength: 131072
                           type: string
                         nodeTaintsPolicy:
+                          maxLength: 131072
                           type: string
                         topologyKey:
+                          maxLength: 131072
                           type: string
                         whenUnsatisfiable:
+                          maxLength: 131072
                           type: string
                       required:
                       - maxSkew
                       - topologyKey
                       - whenUnsatisfiable
                       type: object
+                    maxItems: 5000
                     type: array
                   volumeMounts:
                     description: As in spec.jvb.
                     items:
                       properties:
                         mountPath:
+                          maxLength: 131072
                           type: string
                         mountPropagation:
+                          maxLength: 131072
                           type: string
                         name:
+                          maxLength: 131072
                           type: string
                         readOnly:
                           type: boolean
                         recursiveReadOnly:
+                          maxLength: 131072
                           type: string
                         subPath:
+                          maxLength: 131072
                           type: string
                         subPathExpr:
+                          maxLength: 131072
                           type: string
                       required:
                       - mountPath
                       - name
                       type: object
+                    maxItems: 5000
                     type: array
                     x-kubernetes-list-map-keys:
                     - mountPath
@@ -9265,11 +10382,13 @@ spec:
                     items:
                       properties:
                         name:
+                          maxLength: 131072
                           type: string
                       required:
                       - name
                       type: object
                       x-kubernetes-preserve-unknown-fields: true
+                    maxItems: 5000
                     type: array
                     x-kubernetes-list-map-keys:
                     - name
@@ -9299,16 +10418,20 @@ spec:
                     items:
                       properties:
                         name:
+                          maxLength: 131072
                           type: string
                         value:
+                          maxLength: 131072
                           type: string
                         valueFrom:
                           properties:
                             configMapKeyRef:
                               properties:
                                 key:
+                                  maxLength: 131072
                                   type: string
                                 name:
+                                  maxLength: 131072
                                   type: string
                                 optional:
                                   type: boolean
@@ -9319,8 +10442,10 @@ spec:
                             fieldRef:
                               properties:
                                 apiVersion:
+                                  maxLength: 131072
                                   type: string
                                 fieldPath:
+                                  maxLength: 131072
                                   type: string
                               required:
                               - fieldPath
@@ -9328,11 +10453,13 @@ spec:
                             resourceFieldRef:
                               properties:
                                 containerName:
+                                  maxLength: 131072
                                   type: string
                                 divisor:
                                   nullable: true
                                   x-kubernetes-int-or-string: true
                                 resource:
+                                  maxLength: 131072
                                   type: string
                               required:
                               - resource
@@ -9340,8 +10467,10 @@ spec:
                             secretKeyRef:
                               properties:
                                 key:
+                                  maxLength: 131072
                                   type: string
                                 name:
+                                  maxLength: 131072
                                   type: string
                                 optional:
                                   type: boolean
@@ -9353,6 +10482,7 @@ spec:
                       required:
                       - name
                       type: object
+                    maxItems: 5000
                     type: array
                     x-kubernetes-list-map-keys:
                     - name
@@ -9364,6 +10494,7 @@ spec:
                         configMapRef:
                           properties:
                             name:
+                              maxLength: 131072
                               type: string
                             optional:
                               type: boolean
@@ -9371,10 +10502,12 @@ spec:
                           - name
                           type: object
                         prefix:
+                          maxLength: 131072
                           type: string
                         secretRef:
                           properties:
                             name:
+                              maxLength: 131072
                               type: string
                             optional:
                               type: boolean
@@ -9382,9 +10515,11 @@ spec:
                           - name
                           type: object
                       type: object
+                    maxItems: 5000
                     type: array
                   image:
                     description: As in spec.jvb.
+                    maxLength: 131072
                     nullable: true
                     type: string
                   imagePullPolicy:
@@ -9400,29 +10535,37 @@ spec:
                     items:
                       properties:
                         name:
+                          maxLength: 131072
                           type: string
                       required:
                       - name
                       type: object
                       x-kubernetes-preserve-unknown-fields: true
+                    maxItems: 5000
                     type: array
                     x-kubernetes-list-map-keys:
                     - name
                     x-kubernetes-list-type: map
                   nodeSelector:
                     additionalProperties:
+                      maxLength: 131072
                       type: string
                     description: As in spec.jvb.
+                    maxProperties: 5000
                     type: object
                   podAnnotations:
                     additionalProperties:
+                      maxLength: 131072
                       type: string
                     description: As in spec.jvb.
+                    maxProperties: 5000
                     type: object
                   podLabels:
                     additionalProperties:
+                      maxLength: 131072
                       type: string
                     description: As in spec.jvb.
+                    maxProperties: 5000
                     type: object
                   podTemplate:
                     description: As in spec.jvb.
@@ -9432,6 +10575,7 @@ spec:
                         properties:
                           annotations:
                             additionalProperties:
+                              maxLength: 131072
                               nullable: true
                               type: string
                             maxProperties: 256
@@ -9442,6 +10586,7 @@ spec:
                               rule: self.all(k, !k.matches('^([$]|apps[.]jit[.]si/|app[.]kubernetes[.]io/(name|instance|component|managed-by|part-of)$)'))
                           labels:
                             additionalProperties:
+                              maxLength: 131072
                               nullable: true
                               type: string
                             maxProperties: 256
@@ -9457,6 +10602,7 @@ spec:
                             items:
                               properties:
                                 $patch:
+                                  maxLength: 131072
                                   type: string
                                   x-kubernetes-validations:
                                   - message: 'a container cannot be deleted or replaced:
@@ -9475,9 +10621,11 @@ spec:
                             items:
                               type: object
                               x-kubernetes-preserve-unknown-fields: true
+                            maxItems: 5000
                             nullable: true
                             type: array
                           restartPolicy:
+                            maxLength: 131072
                             type: string
                             x-kubernetes-validations:
                             - message: 'the controller sets the pod''s restartPolicy:
@@ -9487,6 +10635,7 @@ spec:
                             items:
                               type: object
                               x-kubernetes-preserve-unknown-fields: true
+                            maxItems: 5000
                             nullable: true
                             type: array
                         type: object
@@ -9495,6 +10644,7 @@ spec:
                     x-kubernetes-map-type: atomic
                   priorityClassName:
                     description: As in spec.jvb.
+                    maxLength: 131072
                     nullable: true
                     type: string
                   resources:
@@ -9504,20 +10654,25 @@ spec:
                         items:
                           properties:
                             name:
+                              maxLength: 131072
                               type: string
                             request:
+                              maxLength: 131072
                               type: string
                           required:
                           - name
                           type: object
+                        maxItems: 5000
                         type: array
                       limits:
                         additionalProperties:
                           x-kubernetes-int-or-string: true
+                        maxProperties: 5000
                         type: object
                       requests:
                         additionalProperties:
                           x-kubernetes-int-or-string: true
+                        maxProperties: 5000
                         type: object
                     type: object
                   serviceAccountName:
@@ -9534,17 +10689,22 @@ spec:
                     items:
                       properties:
                         effect:
+                          maxLength: 131072
                           type: string
                         key:
+                          maxLength: 131072
                           type: string
                         operator:
+                          maxLength: 131072
                           type: string
                         tolerationSeconds:
                           format: int64
                           type: integer
                         value:
+                          maxLength: 131072
                           type: string
                       type: object
+                    maxItems: 5000
                     type: array
                   topologySpreadConstraints:
                     description: As in spec.jvb.
@@ -9556,26 +10716,35 @@ spec:
                               items:
                                 properties:
                                   key:
+                                    maxLength: 131072
                                     type: string
                                   operator:
+                                    maxLength: 131072
                                     type: string
                                   values:
                                     items:
+                                      maxLength: 131072
                                       type: string
+                                    maxItems: 5000
                                     type: array
                                 required:
                                 - key
                                 - operator
                                 type: object
+                              maxItems: 5000
                               type: array
                             matchLabels:
                               additionalProperties:
+                                maxLength: 131072
                                 type: string
+                              maxProperties: 5000
                               type: object
                           type: object
                         matchLabelKeys:
                           items:
+                            maxLength: 131072
                             type: string
+                          maxItems: 5000
                           type: array
                         maxSkew:
                           format: int32
@@ -9584,41 +10753,53 @@ spec:
                           format: int32
                           type: integer
                         nodeAffinityPolicy:
+                          maxLength: 131072
                           type: string
                         nodeTaintsPolicy:
+                          maxLength: 131072
                           type: string
                         topologyKey:
+                          maxLength: 131072
                           type: string
                         whenUnsatisfiable:
+                          maxLength: 131072
                           type: string
                       required:
                       - maxSkew
                       - topologyKey
                       - whenUnsatisfiable
                       type: object
+                    maxItems: 5000
                     type: array
                   volumeMounts:
                     description: As in spec.jvb.
                     items:
                       properties:
                         mountPath:
+                          maxLength: 131072
                           type: string
                         mountPropagation:
+                          maxLength: 131072
                           type: string
                         name:
+                          maxLength: 131072
                           type: string
                         readOnly:
                           type: boolean
                         recursiveReadOnly:
+                          maxLength: 131072
                           type: string
                         subPath:
+                          maxLength: 131072
                           type: string
                         subPathExpr:
+                          maxLength: 131072
                           type: string
                       required:
                       - mountPath
                       - name
                       type: object
+                    maxItems: 5000
                     type: array
                     x-kubernetes-list-map-keys:
                     - mountPath
@@ -9628,11 +10809,13 @@ spec:
                     items:
                       properties:
                         name:
+                          maxLength: 131072
                           type: string
                       required:
                       - name
                       type: object
                       x-kubernetes-preserve-unknown-fields: true
+                    maxItems: 5000
                     type: array
                     x-kubernetes-list-map-keys:
                     - name
@@ -9658,16 +10841,20 @@ spec:
                     items:
                       properties:
                         name:
+                          maxLength: 131072
                           type: string
                         value:
+                          maxLength: 131072
                           type: string
                         valueFrom:
                           properties:
                             configMapKeyRef:
                               properties:
                                 key:
+                                  maxLength: 131072
                                   type: string
                                 name:
+                                  maxLength: 131072
                                   type: string
                                 optional:
                                   type: boolean
@@ -9678,8 +10865,10 @@ spec:
                             fieldRef:
                               properties:
                                 apiVersion:
+                                  maxLength: 131072
                                   type: string
                                 fieldPath:
+                                  maxLength: 131072
                                   type: string
                               required:
                               - fieldPath
@@ -9687,11 +10876,13 @@ spec:
                             resourceFieldRef:
                               properties:
                                 containerName:
+                                  maxLength: 131072
                                   type: string
                                 divisor:
                                   nullable: true
                                   x-kubernetes-int-or-string: true
                                 resource:
+                                  maxLength: 131072
                                   type: string
                               required:
                               - resource
@@ -9699,8 +10890,10 @@ spec:
                             secretKeyRef:
                               properties:
                                 key:
+                                  maxLength: 131072
                                   type: string
                                 name:
+                                  maxLength: 131072
                                   type: string
                                 optional:
                                   type: boolean
@@ -9712,6 +10905,7 @@ spec:
                       required:
                       - name
                       type: object
+                    maxItems: 5000
                     type: array
                     x-kubernetes-list-map-keys:
                     - name
@@ -9723,6 +10917,7 @@ spec:
                         configMapRef:
                           properties:
                             name:
+                              maxLength: 131072
                               type: string
                             optional:
                               type: boolean
@@ -9730,10 +10925,12 @@ spec:
                           - name
                           type: object
                         prefix:
+                          maxLength: 131072
                           type: string
                         secretRef:
                           properties:
                             name:
+                              maxLength: 131072
                               type: string
                             optional:
                               type: boolean
@@ -9741,6 +10938,7 @@ spec:
                           - name
                           type: object
                       type: object
+                    maxItems: 5000
                     type: array
                   gracefulShutdownTimeout:
                     description: Maximum time that a draining or terminating Jigasi
@@ -9754,6 +10952,7 @@ spec:
                       rule: self.matches('^([0-9]{1,6}(s|m|h|d))+$')
                   image:
                     description: As in spec.jvb.
+                    maxLength: 131072
                     nullable: true
                     type: string
                   imagePullPolicy:
@@ -9769,29 +10968,37 @@ spec:
                     items:
                       properties:
                         name:
+                          maxLength: 131072
                           type: string
                       required:
                       - name
                       type: object
                       x-kubernetes-preserve-unknown-fields: true
+                    maxItems: 5000
                     type: array
                     x-kubernetes-list-map-keys:
                     - name
                     x-kubernetes-list-type: map
                   nodeSelector:
                     additionalProperties:
+                      maxLength: 131072
                       type: string
                     description: As in spec.jvb.
+                    maxProperties: 5000
                     type: object
                   podAnnotations:
                     additionalProperties:
+                      maxLength: 131072
                       type: string
                     description: As in spec.jvb.
+                    maxProperties: 5000
                     type: object
                   podLabels:
                     additionalProperties:
+                      maxLength: 131072
                       type: string
                     description: As in spec.jvb.
+                    maxProperties: 5000
                     type: object
                   podTemplate:
                     description: As in spec.jvb.
@@ -9801,6 +11008,7 @@ spec:
                         properties:
                           annotations:
                             additionalProperties:
+                              maxLength: 131072
                               nullable: true
                               type: string
                             maxProperties: 256
@@ -9811,6 +11019,7 @@ spec:
                               rule: self.all(k, !k.matches('^([$]|apps[.]jit[.]si/|app[.]kubernetes[.]io/(name|instance|component|managed-by|part-of)$)'))
                           labels:
                             additionalProperties:
+                              maxLength: 131072
                               nullable: true
                               type: string
                             maxProperties: 256
@@ -9826,6 +11035,7 @@ spec:
                             items:
                               properties:
                                 $patch:
+                                  maxLength: 131072
                                   type: string
                                   x-kubernetes-validations:
                                   - message: 'a container cannot be deleted or replaced:
@@ -9844,9 +11054,11 @@ spec:
                             items:
                               type: object
                               x-kubernetes-preserve-unknown-fields: true
+                            maxItems: 5000
                             nullable: true
                             type: array
                           restartPolicy:
+                            maxLength: 131072
                             type: string
                             x-kubernetes-validations:
                             - message: 'the controller sets the pod''s restartPolicy:
@@ -9856,6 +11068,7 @@ spec:
                             items:
                               type: object
                               x-kubernetes-preserve-unknown-fields: true
+                            maxItems: 5000
                             nullable: true
                             type: array
                         type: object
@@ -9864,6 +11077,7 @@ spec:
                     x-kubernetes-map-type: atomic
                   priorityClassName:
                     description: As in spec.jvb.
+                    maxLength: 131072
                     nullable: true
                     type: string
                   resources:
@@ -9873,20 +11087,25 @@ spec:
                         items:
                           properties:
                             name:
+                              maxLength: 131072
                               type: string
                             request:
+                              maxLength: 131072
                               type: string
                           required:
                           - name
                           type: object
+                        maxItems: 5000
                         type: array
                       limits:
                         additionalProperties:
                           x-kubernetes-int-or-string: true
+                        maxProperties: 5000
                         type: object
                       requests:
                         additionalProperties:
                           x-kubernetes-int-or-string: true
+                        maxProperties: 5000
                         type: object
                     type: object
                   scaling:
@@ -10161,6 +11380,7 @@ spec:
                       `JIGASI_SIP_SERVER`. Optional keys: `JIGASI_SIP_PORT` and `JIGASI_SIP_TRANSPORT`.
                     properties:
                       name:
+                        maxLength: 131072
                         type: string
                     required:
                     - name
@@ -10205,17 +11425,22 @@ spec:
                     items:
                       properties:
                         effect:
+                          maxLength: 131072
                           type: string
                         key:
+                          maxLength: 131072
                           type: string
                         operator:
+                          maxLength: 131072
                           type: string
                         tolerationSeconds:
                           format: int64
                           type: integer
                         value:
+                          maxLength: 131072
                           type: string
                       type: object
+                    maxItems: 5000
                     type: array
                   topologySpreadConstraints:
                     description: As in spec.jvb.
@@ -10227,26 +11452,35 @@ spec:
                               items:
                                 properties:
                                   key:
+                                    maxLength: 131072
                                     type: string
                                   operator:
+                                    maxLength: 131072
                                     type: string
                                   values:
                                     items:
+                                      maxLength: 131072
                                       type: string
+                                    maxItems: 5000
                                     type: array
                                 required:
                                 - key
                                 - operator
                                 type: object
+                              maxItems: 5000
                               type: array
                             matchLabels:
                               additionalProperties:
+                                maxLength: 131072
                                 type: string
+                              maxProperties: 5000
                               type: object
                           type: object
                         matchLabelKeys:
                           items:
+                            maxLength: 131072
                             type: string
+                          maxItems: 5000
                           type: array
                         maxSkew:
                           format: int32
@@ -10255,41 +11489,53 @@ spec:
                           format: int32
                           type: integer
                         nodeAffinityPolicy:
+                          maxLength: 131072
                           type: string
                         nodeTaintsPolicy:
+                          maxLength: 131072
                           type: string
                         topologyKey:
+                          maxLength: 131072
                           type: string
                         whenUnsatisfiable:
+                          maxLength: 131072
                           type: string
                       required:
                       - maxSkew
                       - topologyKey
                       - whenUnsatisfiable
                       type: object
+                    maxItems: 5000
                     type: array
                   volumeMounts:
                     description: As in spec.jvb.
                     items:
                       properties:
                         mountPath:
+                          maxLength: 131072
                           type: string
                         mountPropagation:
+                          maxLength: 131072
                           type: string
                         name:
+                          maxLength: 131072
                           type: string
                         readOnly:
                           type: boolean
                         recursiveReadOnly:
+                          maxLength: 131072
                           type: string
                         subPath:
+                          maxLength: 131072
                           type: string
                         subPathExpr:
+                          maxLength: 131072
                           type: string
                       required:
                       - mountPath
                       - name
                       type: object
+                    maxItems: 5000
                     type: array
                     x-kubernetes-list-map-keys:
                     - mountPath
@@ -10299,11 +11545,13 @@ spec:
                     items:
                       properties:
                         name:
+                          maxLength: 131072
                           type: string
                       required:
                       - name
                       type: object
                       x-kubernetes-preserve-unknown-fields: true
+                    maxItems: 5000
                     type: array
                     x-kubernetes-list-map-keys:
                     - name
@@ -10328,7 +11576,9 @@ spec:
                       Addresses that the bridges advertise to clients instead of the node's address, such as `203.0.113.7`. To include
                       a port, use the form `203.0.113.7#10000`.
                     items:
+                      maxLength: 131072
                       type: string
+                    maxItems: 5000
                     type: array
                   affinity:
                     description: |-
@@ -10346,16 +11596,20 @@ spec:
                     items:
                       properties:
                         name:
+                          maxLength: 131072
                           type: string
                         value:
+                          maxLength: 131072
                           type: string
                         valueFrom:
                           properties:
                             configMapKeyRef:
                               properties:
                                 key:
+                                  maxLength: 131072
                                   type: string
                                 name:
+                                  maxLength: 131072
                                   type: string
                                 optional:
                                   type: boolean
@@ -10366,8 +11620,10 @@ spec:
                             fieldRef:
                               properties:
                                 apiVersion:
+                                  maxLength: 131072
                                   type: string
                                 fieldPath:
+                                  maxLength: 131072
                                   type: string
                               required:
                               - fieldPath
@@ -10375,11 +11631,13 @@ spec:
                             resourceFieldRef:
                               properties:
                                 containerName:
+                                  maxLength: 131072
                                   type: string
                                 divisor:
                                   nullable: true
                                   x-kubernetes-int-or-string: true
                                 resource:
+                                  maxLength: 131072
                                   type: string
                               required:
                               - resource
@@ -10387,8 +11645,10 @@ spec:
                             secretKeyRef:
                               properties:
                                 key:
+                                  maxLength: 131072
                                   type: string
                                 name:
+                                  maxLength: 131072
                                   type: string
                                 optional:
                                   type: boolean
@@ -10400,6 +11660,7 @@ spec:
                       required:
                       - name
                       type: object
+                    maxItems: 5000
                     type: array
                     x-kubernetes-list-map-keys:
                     - name
@@ -10412,6 +11673,7 @@ spec:
                         configMapRef:
                           properties:
                             name:
+                              maxLength: 131072
                               type: string
                             optional:
                               type: boolean
@@ -10419,10 +11681,12 @@ spec:
                           - name
                           type: object
                         prefix:
+                          maxLength: 131072
                           type: string
                         secretRef:
                           properties:
                             name:
+                              maxLength: 131072
                               type: string
                             optional:
                               type: boolean
@@ -10430,6 +11694,7 @@ spec:
                           - name
                           type: object
                       type: object
+                    maxItems: 5000
                     type: array
                   exposure:
                     description: |-
@@ -10465,6 +11730,7 @@ spec:
                   image:
                     description: Full image reference, such as `ghcr.io/jitsi/jvb:stable-11509-1`.
                       Overrides the default image.
+                    maxLength: 131072
                     nullable: true
                     type: string
                   imagePullPolicy:
@@ -10482,11 +11748,13 @@ spec:
                     items:
                       properties:
                         name:
+                          maxLength: 131072
                           type: string
                       required:
                       - name
                       type: object
                       x-kubernetes-preserve-unknown-fields: true
+                    maxItems: 5000
                     type: array
                     x-kubernetes-list-map-keys:
                     - name
@@ -10506,21 +11774,27 @@ spec:
                     type: string
                   nodeSelector:
                     additionalProperties:
+                      maxLength: 131072
                       type: string
                     description: Labels that a node must have to run the pods.
+                    maxProperties: 5000
                     type: object
                   podAnnotations:
                     additionalProperties:
+                      maxLength: 131072
                       type: string
                     description: Additional annotations for the pods. Keys that start
                       with `apps.jit.si/` are reserved.
+                    maxProperties: 5000
                     type: object
                   podLabels:
                     additionalProperties:
+                      maxLength: 131072
                       type: string
                     description: |-
                       Additional labels for the pods. You cannot use keys that start with `apps.jit.si/`, or override the
                       `app.kubernetes.io` labels that the controller sets.
+                    maxProperties: 5000
                     type: object
                   podTemplate:
                     description: Overlay that is merged into the finished pod template.
@@ -10531,6 +11805,7 @@ spec:
                         properties:
                           annotations:
                             additionalProperties:
+                              maxLength: 131072
                               nullable: true
                               type: string
                             maxProperties: 256
@@ -10541,6 +11816,7 @@ spec:
                               rule: self.all(k, !k.matches('^([$]|apps[.]jit[.]si/|app[.]kubernetes[.]io/(name|instance|component|managed-by|part-of)$)'))
                           labels:
                             additionalProperties:
+                              maxLength: 131072
                               nullable: true
                               type: string
                             maxProperties: 256
@@ -10556,6 +11832,7 @@ spec:
                             items:
                               properties:
                                 $patch:
+                                  maxLength: 131072
                                   type: string
                                   x-kubernetes-validations:
                                   - message: 'a container cannot be deleted or replaced:
@@ -10574,9 +11851,11 @@ spec:
                             items:
                               type: object
                               x-kubernetes-preserve-unknown-fields: true
+                            maxItems: 5000
                             nullable: true
                             type: array
                           restartPolicy:
+                            maxLength: 131072
                             type: string
                             x-kubernetes-validations:
                             - message: 'the controller sets the pod''s restartPolicy:
@@ -10586,6 +11865,7 @@ spec:
                             items:
                               type: object
                               x-kubernetes-preserve-unknown-fields: true
+                            maxItems: 5000
                             nullable: true
                             type: array
                         type: object
@@ -10625,6 +11905,7 @@ spec:
                     type: object
                   priorityClassName:
                     description: Name of the pods' PriorityClass.
+                    maxLength: 131072
                     nullable: true
                     type: string
                   resources:
@@ -10636,20 +11917,25 @@ spec:
                         items:
                           properties:
                             name:
+                              maxLength: 131072
                               type: string
                             request:
+                              maxLength: 131072
                               type: string
                           required:
                           - name
                           type: object
+                        maxItems: 5000
                         type: array
                       limits:
                         additionalProperties:
                           x-kubernetes-int-or-string: true
+                        maxProperties: 5000
                         type: object
                       requests:
                         additionalProperties:
                           x-kubernetes-int-or-string: true
+                        maxProperties: 5000
                         type: object
                     type: object
                   scaling:
@@ -10680,8 +11966,9 @@ spec:
                         type: boolean
                       gracePeriod:
                         description: |-
-                          Cooldown period after a change to the desired count. Load-based scaling is paused, except that bridges and
-                          recorders with default settings still scale up, and a load spike still activates spare shards. Defaults to `8m`.
+                          Cooldown period after a change to the desired count. Load-based scaling is paused, except that bridges that
+                          follow the load and recorders that keep spares still scale up, and a load spike still activates spare shards.
+                          Defaults to `8m`.
                         maxLength: 20
                         nullable: true
                         type: string
@@ -10704,7 +11991,7 @@ spec:
                       scaleDownPeriodsCount:
                         description: |-
                           Number of consecutive evaluation periods in which the `scaleDownThreshold` condition must be met to trigger a
-                          scale-down. Defaults to 4. Bridges that scale in proportion to their load wait for 20 periods.
+                          scale-down. Defaults to 4. Without `scalingRule: fixedSteps`, bridges wait for 20 periods.
                         format: int32
                         nullable: true
                         type: integer
@@ -10712,9 +11999,9 @@ spec:
                         - message: write a number from 1 to 100
                           rule: self >= 1 && self <= 100
                       scaleDownQuantity:
-                        description: Number of instances to remove in each scale-down.
-                          A value of 0 disables load-based scale-down. Defaults to
-                          1.
+                        description: |-
+                          Number of instances to remove in each scale-down. A value of 0 disables load-based scale-down. For bridges,
+                          other values need `scalingRule: fixedSteps`. Defaults to 1.
                         format: int32
                         nullable: true
                         type: integer
@@ -10743,7 +12030,7 @@ spec:
                       scaleUpPeriodsCount:
                         description: |-
                           Number of consecutive evaluation periods in which the `scaleUpThreshold` condition must be met to trigger a
-                          scale-up. Defaults to 2. Applies to bridges only if they use fixed steps (see `scaleUpQuantity`).
+                          scale-up. Defaults to 2. Applies to bridges only with `scalingRule: fixedSteps`.
                         format: int32
                         nullable: true
                         type: integer
@@ -10752,9 +12039,8 @@ spec:
                           rule: self >= 1 && self <= 100
                       scaleUpQuantity:
                         description: |-
-                          Number of instances to add in each scale-up. A value of 0 disables load-based scale-up. Defaults to 1. By
-                          default, bridges scale in proportion to their load instead. They use fixed steps if you set a quantity, a number
-                          of periods or `gracePeriod`, or if `spec.groups` has an entry for them.
+                          Number of instances to add in each scale-up. A value of 0 disables load-based scale-up. For bridges, other
+                          values need `scalingRule: fixedSteps`. Defaults to 1.
                         format: int32
                         nullable: true
                         type: integer
@@ -10968,9 +12254,8 @@ spec:
                     type: object
                   scalingRule:
                     description: |-
-                      Rule by which the `autoscaled` strategy changes the number of bridges. `followLoad` adds as many as the load needs.
-                      `fixedSteps` is the rule of jitsi-autoscaler. Defaults to `fixedSteps` if `scaling` or the shard's `groups` set
-                      `gracePeriod`, or a field that ends in `Quantity` or `PeriodsCount`, and otherwise to `followLoad`.
+                      Rule by which the `autoscaled` strategy changes the number of bridges. `followLoad` adds as many as the load
+                      needs. `fixedSteps` is the rule of jitsi-autoscaler. Defaults to `followLoad`.
                     enum:
                     - followLoad
                     - fixedSteps
@@ -10983,14 +12268,17 @@ spec:
                     properties:
                       annotations:
                         additionalProperties:
+                          maxLength: 131072
                           type: string
                         description: Annotations to add to the Service, typically
                           used to configure the load balancer.
+                        maxProperties: 5000
                         type: object
                       loadBalancerClass:
                         description: |-
                           Load balancer implementation to use, if the cluster has several. Kubernetes does not allow this field to change
                           after the Service is created.
+                        maxLength: 131072
                         nullable: true
                         type: string
                     type: object
@@ -11056,7 +12344,9 @@ spec:
                       Defaults to `meet-jit-si-turnrelay.jitsi.net:443`. If `advertiseIPs` is set, or if `exposure` is `loadBalancer`
                       or `router`, the default is an empty list instead.
                     items:
+                      maxLength: 131072
                       type: string
+                    maxItems: 5000
                     nullable: true
                     type: array
                   tolerations:
@@ -11064,17 +12354,22 @@ spec:
                     items:
                       properties:
                         effect:
+                          maxLength: 131072
                           type: string
                         key:
+                          maxLength: 131072
                           type: string
                         operator:
+                          maxLength: 131072
                           type: string
                         tolerationSeconds:
                           format: int64
                           type: integer
                         value:
+                          maxLength: 131072
                           type: string
                       type: object
+                    maxItems: 5000
                     type: array
                   topologySpreadConstraints:
                     description: Topology spread constraints for the pods.
@@ -11086,26 +12381,35 @@ spec:
                               items:
                                 properties:
                                   key:
+                                    maxLength: 131072
                                     type: string
                                   operator:
+                                    maxLength: 131072
                                     type: string
                                   values:
                                     items:
+                                      maxLength: 131072
                                       type: string
+                                    maxItems: 5000
                                     type: array
                                 required:
                                 - key
                                 - operator
                                 type: object
+                              maxItems: 5000
                               type: array
                             matchLabels:
                               additionalProperties:
+                                maxLength: 131072
                                 type: string
+                              maxProperties: 5000
                               type: object
                           type: object
                         matchLabelKeys:
                           items:
+                            maxLength: 131072
                             type: string
+                          maxItems: 5000
                           type: array
                         maxSkew:
                           format: int32
@@ -11114,18 +12418,23 @@ spec:
                           format: int32
                           type: integer
                         nodeAffinityPolicy:
+                          maxLength: 131072
                           type: string
                         nodeTaintsPolicy:
+                          maxLength: 131072
                           type: string
                         topologyKey:
+                          maxLength: 131072
                           type: string
                         whenUnsatisfiable:
+                          maxLength: 131072
                           type: string
                       required:
                       - maxSkew
                       - topologyKey
                       - whenUnsatisfiable
                       type: object
+                    maxItems: 5000
                     type: array
                   volumeMounts:
                     description: |-
@@ -11134,23 +12443,30 @@ spec:
                     items:
                       properties:
                         mountPath:
+                          maxLength: 131072
                           type: string
                         mountPropagation:
+                          maxLength: 131072
                           type: string
                         name:
+                          maxLength: 131072
                           type: string
                         readOnly:
                           type: boolean
                         recursiveReadOnly:
+                          maxLength: 131072
                           type: string
                         subPath:
+                          maxLength: 131072
                           type: string
                         subPathExpr:
+                          maxLength: 131072
                           type: string
                       required:
                       - mountPath
                       - name
                       type: object
+                    maxItems: 5000
                     type: array
                     x-kubernetes-list-map-keys:
                     - mountPath
@@ -11160,11 +12476,13 @@ spec:
                     items:
                       properties:
                         name:
+                          maxLength: 131072
                           type: string
                       required:
                       - name
                       type: object
                       x-kubernetes-preserve-unknown-fields: true
+                    maxItems: 5000
                     type: array
                     x-kubernetes-list-map-keys:
                     - name
@@ -11185,12 +12503,16 @@ spec:
                     description: Accepted values of the `aud` claim. If unset, any
                       audience is accepted.
                     items:
+                      maxLength: 131072
                       type: string
+                    maxItems: 5000
                     type: array
                   acceptedIssuers:
                     description: Accepted values of the `iss` claim.
                     items:
+                      maxLength: 131072
                       type: string
+                    maxItems: 5000
                     type: array
                   allowEmpty:
                     description: Allows anyone to join and start conferences without
@@ -11214,6 +12536,7 @@ spec:
                       rule: self.startsWith('https://') || self.startsWith('http://')
                   authUrl:
                     description: Login URL to which users without a token are redirected.
+                    maxLength: 131072
                     nullable: true
                     type: string
                   guests:
@@ -11225,8 +12548,10 @@ spec:
                       signing key. Set exactly one of `secret` and `asapKeyServer`.
                     properties:
                       key:
+                        maxLength: 131072
                         type: string
                       name:
+                        maxLength: 131072
                         type: string
                       optional:
                         type: boolean
@@ -11247,10 +12572,12 @@ spec:
                 properties:
                   baseDN:
                     description: Entry below which users are searched, such as `ou=people,dc=example,dc=org`.
+                    maxLength: 131072
                     type: string
                   bindDN:
                     description: Account that searches for users. Requires `bindPassword`.
                       If unset, the search is anonymous.
+                    maxLength: 131072
                     nullable: true
                     type: string
                   bindPassword:
@@ -11258,8 +12585,10 @@ spec:
                       of `bindDN`.
                     properties:
                       key:
+                        maxLength: 131072
                         type: string
                       name:
+                        maxLength: 131072
                         type: string
                       optional:
                         type: boolean
@@ -11273,8 +12602,10 @@ spec:
                       authorities are always trusted.
                     properties:
                       key:
+                        maxLength: 131072
                         type: string
                       name:
+                        maxLength: 131072
                         type: string
                       optional:
                         type: boolean
@@ -11286,6 +12617,7 @@ spec:
                     description: |-
                       Search filter, in which `%u` is the user name. For Active Directory, use `(sAMAccountName=%u)`. Defaults to
                       `uid=%u`.
+                    maxLength: 131072
                     nullable: true
                     type: string
                   guests:
@@ -11299,6 +12631,7 @@ spec:
                   url:
                     description: URL of the directory, such as `ldaps://ldap.example.org`.
                       Separate several URLs with spaces.
+                    maxLength: 131072
                     type: string
                 required:
                 - baseDN
@@ -11332,16 +12665,20 @@ spec:
                     items:
                       properties:
                         name:
+                          maxLength: 131072
                           type: string
                         value:
+                          maxLength: 131072
                           type: string
                         valueFrom:
                           properties:
                             configMapKeyRef:
                               properties:
                                 key:
+                                  maxLength: 131072
                                   type: string
                                 name:
+                                  maxLength: 131072
                                   type: string
                                 optional:
                                   type: boolean
@@ -11352,8 +12689,10 @@ spec:
                             fieldRef:
                               properties:
                                 apiVersion:
+                                  maxLength: 131072
                                   type: string
                                 fieldPath:
+                                  maxLength: 131072
                                   type: string
                               required:
                               - fieldPath
@@ -11361,11 +12700,13 @@ spec:
                             resourceFieldRef:
                               properties:
                                 containerName:
+                                  maxLength: 131072
                                   type: string
                                 divisor:
                                   nullable: true
                                   x-kubernetes-int-or-string: true
                                 resource:
+                                  maxLength: 131072
                                   type: string
                               required:
                               - resource
@@ -11373,8 +12714,10 @@ spec:
                             secretKeyRef:
                               properties:
                                 key:
+                                  maxLength: 131072
                                   type: string
                                 name:
+                                  maxLength: 131072
                                   type: string
                                 optional:
                                   type: boolean
@@ -11386,6 +12729,7 @@ spec:
                       required:
                       - name
                       type: object
+                    maxItems: 5000
                     type: array
                     x-kubernetes-list-map-keys:
                     - name
@@ -11397,6 +12741,7 @@ spec:
                         configMapRef:
                           properties:
                             name:
+                              maxLength: 131072
                               type: string
                             optional:
                               type: boolean
@@ -11404,10 +12749,12 @@ spec:
                           - name
                           type: object
                         prefix:
+                          maxLength: 131072
                           type: string
                         secretRef:
                           properties:
                             name:
+                              maxLength: 131072
                               type: string
                             optional:
                               type: boolean
@@ -11415,6 +12762,7 @@ spec:
                           - name
                           type: object
                       type: object
+                    maxItems: 5000
                     type: array
                   failover:
                     description: |-
@@ -11428,6 +12776,7 @@ spec:
                     type: string
                   image:
                     description: As in spec.jvb.
+                    maxLength: 131072
                     nullable: true
                     type: string
                   imagePullPolicy:
@@ -11443,29 +12792,37 @@ spec:
                     items:
                       properties:
                         name:
+                          maxLength: 131072
                           type: string
                       required:
                       - name
                       type: object
                       x-kubernetes-preserve-unknown-fields: true
+                    maxItems: 5000
                     type: array
                     x-kubernetes-list-map-keys:
                     - name
                     x-kubernetes-list-type: map
                   nodeSelector:
                     additionalProperties:
+                      maxLength: 131072
                       type: string
                     description: As in spec.jvb.
+                    maxProperties: 5000
                     type: object
                   podAnnotations:
                     additionalProperties:
+                      maxLength: 131072
                       type: string
                     description: As in spec.jvb.
+                    maxProperties: 5000
                     type: object
                   podLabels:
                     additionalProperties:
+                      maxLength: 131072
                       type: string
                     description: As in spec.jvb.
+                    maxProperties: 5000
                     type: object
                   podTemplate:
                     description: As in spec.jvb.
@@ -11475,6 +12832,7 @@ spec:
                         properties:
                           annotations:
                             additionalProperties:
+                              maxLength: 131072
                               nullable: true
                               type: string
                             maxProperties: 256
@@ -11485,6 +12843,7 @@ spec:
                               rule: self.all(k, !k.matches('^([$]|apps[.]jit[.]si/|app[.]kubernetes[.]io/(name|instance|component|managed-by|part-of)$)'))
                           labels:
                             additionalProperties:
+                              maxLength: 131072
                               nullable: true
                               type: string
                             maxProperties: 256
@@ -11500,6 +12859,7 @@ spec:
                             items:
                               properties:
                                 $patch:
+                                  maxLength: 131072
                                   type: string
                                   x-kubernetes-validations:
                                   - message: 'a container cannot be deleted or replaced:
@@ -11518,9 +12878,11 @@ spec:
                             items:
                               type: object
                               x-kubernetes-preserve-unknown-fields: true
+                            maxItems: 5000
                             nullable: true
                             type: array
                           restartPolicy:
+                            maxLength: 131072
                             type: string
                             x-kubernetes-validations:
                             - message: 'the controller sets the pod''s restartPolicy:
@@ -11530,6 +12892,7 @@ spec:
                             items:
                               type: object
                               x-kubernetes-preserve-unknown-fields: true
+                            maxItems: 5000
                             nullable: true
                             type: array
                         type: object
@@ -11547,6 +12910,7 @@ spec:
                       rule: self >= 1 && self <= 65535
                   priorityClassName:
                     description: As in spec.jvb.
+                    maxLength: 131072
                     nullable: true
                     type: string
                   replicas:
@@ -11564,20 +12928,25 @@ spec:
                         items:
                           properties:
                             name:
+                              maxLength: 131072
                               type: string
                             request:
+                              maxLength: 131072
                               type: string
                           required:
                           - name
                           type: object
+                        maxItems: 5000
                         type: array
                       limits:
                         additionalProperties:
                           x-kubernetes-int-or-string: true
+                        maxProperties: 5000
                         type: object
                       requests:
                         additionalProperties:
                           x-kubernetes-int-or-string: true
+                        maxProperties: 5000
                         type: object
                     type: object
                   service:
@@ -11586,11 +12955,14 @@ spec:
                     properties:
                       annotations:
                         additionalProperties:
+                          maxLength: 131072
                           type: string
                         description: As in spec.jvb.
+                        maxProperties: 5000
                         type: object
                       loadBalancerClass:
                         description: As in spec.jvb.
+                        maxLength: 131072
                         nullable: true
                         type: string
                       type:
@@ -11618,17 +12990,22 @@ spec:
                     items:
                       properties:
                         effect:
+                          maxLength: 131072
                           type: string
                         key:
+                          maxLength: 131072
                           type: string
                         operator:
+                          maxLength: 131072
                           type: string
                         tolerationSeconds:
                           format: int64
                           type: integer
                         value:
+                          maxLength: 131072
                           type: string
                       type: object
+                    maxItems: 5000
                     type: array
                   topologySpreadConstraints:
                     description: As in spec.jvb.
@@ -11640,26 +13017,35 @@ spec:
                               items:
                                 properties:
                                   key:
+                                    maxLength: 131072
                                     type: string
                                   operator:
+                                    maxLength: 131072
                                     type: string
                                   values:
                                     items:
+                                      maxLength: 131072
                                       type: string
+                                    maxItems: 5000
                                     type: array
                                 required:
                                 - key
                                 - operator
                                 type: object
+                              maxItems: 5000
                               type: array
                             matchLabels:
                               additionalProperties:
+                                maxLength: 131072
                                 type: string
+                              maxProperties: 5000
                               type: object
                           type: object
                         matchLabelKeys:
                           items:
+                            maxLength: 131072
                             type: string
+                          maxItems: 5000
                           type: array
                         maxSkew:
                           format: int32
@@ -11668,41 +13054,53 @@ spec:
                           format: int32
                           type: integer
                         nodeAffinityPolicy:
+                          maxLength: 131072
                           type: string
                         nodeTaintsPolicy:
+                          maxLength: 131072
                           type: string
                         topologyKey:
+                          maxLength: 131072
                           type: string
                         whenUnsatisfiable:
+                          maxLength: 131072
                           type: string
                       required:
                       - maxSkew
                       - topologyKey
                       - whenUnsatisfiable
                       type: object
+                    maxItems: 5000
                     type: array
                   volumeMounts:
                     description: As in spec.jvb.
                     items:
                       properties:
                         mountPath:
+                          maxLength: 131072
                           type: string
                         mountPropagation:
+                          maxLength: 131072
                           type: string
                         name:
+                          maxLength: 131072
                           type: string
                         readOnly:
                           type: boolean
                         recursiveReadOnly:
+                          maxLength: 131072
                           type: string
                         subPath:
+                          maxLength: 131072
                           type: string
                         subPathExpr:
+                          maxLength: 131072
                           type: string
                       required:
                       - mountPath
                       - name
                       type: object
+                    maxItems: 5000
                     type: array
                     x-kubernetes-list-map-keys:
                     - mountPath
@@ -11712,11 +13110,13 @@ spec:
                     items:
                       properties:
                         name:
+                          maxLength: 131072
                           type: string
                       required:
                       - name
                       type: object
                       x-kubernetes-preserve-unknown-fields: true
+                    maxItems: 5000
                     type: array
                     x-kubernetes-list-map-keys:
                     - name
@@ -11728,10 +13128,12 @@ spec:
                 type: boolean
               monitorLabels:
                 additionalProperties:
+                  maxLength: 131072
                   type: string
                 description: |-
                   Additional labels for the PodMonitors, such as the `release` label that kube-prometheus-stack uses to select
                   them.
+                maxProperties: 5000
                 type: object
               networkPolicy:
                 description: |-
@@ -11749,10 +13151,13 @@ spec:
                         ipBlock:
                           properties:
                             cidr:
+                              maxLength: 131072
                               type: string
                             except:
                               items:
+                                maxLength: 131072
                                 type: string
+                              maxItems: 5000
                               type: array
                           required:
                           - cidr
@@ -11763,21 +13168,28 @@ spec:
                               items:
                                 properties:
                                   key:
+                                    maxLength: 131072
                                     type: string
                                   operator:
+                                    maxLength: 131072
                                     type: string
                                   values:
                                     items:
+                                      maxLength: 131072
                                       type: string
+                                    maxItems: 5000
                                     type: array
                                 required:
                                 - key
                                 - operator
                                 type: object
+                              maxItems: 5000
                               type: array
                             matchLabels:
                               additionalProperties:
+                                maxLength: 131072
                                 type: string
+                              maxProperties: 5000
                               type: object
                           type: object
                         podSelector:
@@ -11786,24 +13198,32 @@ spec:
                               items:
                                 properties:
                                   key:
+                                    maxLength: 131072
                                     type: string
                                   operator:
+                                    maxLength: 131072
                                     type: string
                                   values:
                                     items:
+                                      maxLength: 131072
                                       type: string
+                                    maxItems: 5000
                                     type: array
                                 required:
                                 - key
                                 - operator
                                 type: object
+                              maxItems: 5000
                               type: array
                             matchLabels:
                               additionalProperties:
+                                maxLength: 131072
                                 type: string
+                              maxProperties: 5000
                               type: object
                           type: object
                       type: object
+                    maxItems: 5000
                     type: array
                   enabled:
                     description: Creates the NetworkPolicies. Defaults to true.
@@ -11819,10 +13239,13 @@ spec:
                         ipBlock:
                           properties:
                             cidr:
+                              maxLength: 131072
                               type: string
                             except:
                               items:
+                                maxLength: 131072
                                 type: string
+                              maxItems: 5000
                               type: array
                           required:
                           - cidr
@@ -11833,21 +13256,28 @@ spec:
                               items:
                                 properties:
                                   key:
+                                    maxLength: 131072
                                     type: string
                                   operator:
+                                    maxLength: 131072
                                     type: string
                                   values:
                                     items:
+                                      maxLength: 131072
                                       type: string
+                                    maxItems: 5000
                                     type: array
                                 required:
                                 - key
                                 - operator
                                 type: object
+                              maxItems: 5000
                               type: array
                             matchLabels:
                               additionalProperties:
+                                maxLength: 131072
                                 type: string
+                              maxProperties: 5000
                               type: object
                           type: object
                         podSelector:
@@ -11856,24 +13286,116 @@ spec:
                               items:
                                 properties:
                                   key:
+                                    maxLength: 131072
                                     type: string
                                   operator:
+                                    maxLength: 131072
                                     type: string
                                   values:
                                     items:
+                                      maxLength: 131072
                                       type: string
+                                    maxItems: 5000
                                     type: array
                                 required:
                                 - key
                                 - operator
                                 type: object
+                              maxItems: 5000
                               type: array
                             matchLabels:
                               additionalProperties:
+                                maxLength: 131072
                                 type: string
+                              maxProperties: 5000
                               type: object
                           type: object
                       type: object
+                    maxItems: 5000
+                    type: array
+                  webFrom:
+                    description: |-
+                      NetworkPolicy peers that may connect to the shards' web servers, in addition to the Jitsi's proxies and Jigasi.
+                      If you run your own proxies, or if the proxies or Jigasi use the host network, any client may connect until you
+                      set this field.
+                    items:
+                      properties:
+                        ipBlock:
+                          properties:
+                            cidr:
+                              maxLength: 131072
+                              type: string
+                            except:
+                              items:
+                                maxLength: 131072
+                                type: string
+                              maxItems: 5000
+                              type: array
+                          required:
+                          - cidr
+                          type: object
+                        namespaceSelector:
+                          properties:
+                            matchExpressions:
+                              items:
+                                properties:
+                                  key:
+                                    maxLength: 131072
+                                    type: string
+                                  operator:
+                                    maxLength: 131072
+                                    type: string
+                                  values:
+                                    items:
+                                      maxLength: 131072
+                                      type: string
+                                    maxItems: 5000
+                                    type: array
+                                required:
+                                - key
+                                - operator
+                                type: object
+                              maxItems: 5000
+                              type: array
+                            matchLabels:
+                              additionalProperties:
+                                maxLength: 131072
+                                type: string
+                              maxProperties: 5000
+                              type: object
+                          type: object
+                        podSelector:
+                          properties:
+                            matchExpressions:
+                              items:
+                                properties:
+                                  key:
+                                    maxLength: 131072
+                                    type: string
+                                  operator:
+                                    maxLength: 131072
+                                    type: string
+                                  values:
+                                    items:
+                                      maxLength: 131072
+                                      type: string
+                                    maxItems: 5000
+                                    type: array
+                                required:
+                                - key
+                                - operator
+                                type: object
+                              maxItems: 5000
+                              type: array
+                            matchLabels:
+                              additionalProperties:
+                                maxLength: 131072
+                                type: string
+                              maxProperties: 5000
+                              type: object
+                          type: object
+                      type: object
+                    maxItems: 5000
                     type: array
                 type: object
               nodeDrainDeadline:
@@ -11930,8 +13452,10 @@ spec:
                         type: boolean
                       annotations:
                         additionalProperties:
+                          maxLength: 131072
                           type: string
                         description: As in spec.jvb.
+                        maxProperties: 5000
                         type: object
                       externalTrafficPolicy:
                         description: |-
@@ -11947,6 +13471,7 @@ spec:
                           rule: self in ['Local', 'Cluster']
                       loadBalancerClass:
                         description: As in spec.jvb.
+                        maxLength: 131072
                         nullable: true
                         type: string
                       type:
@@ -11978,6 +13503,7 @@ spec:
                     properties:
                       annotations:
                         additionalProperties:
+                          maxLength: 131072
                           nullable: true
                           type: string
                         maxProperties: 256
@@ -11988,6 +13514,7 @@ spec:
                           rule: self.all(k, !k.matches('^([$]|apps[.]jit[.]si/|app[.]kubernetes[.]io/(name|instance|component|managed-by|part-of)$)'))
                       labels:
                         additionalProperties:
+                          maxLength: 131072
                           nullable: true
                           type: string
                         maxProperties: 256
@@ -12003,6 +13530,7 @@ spec:
                         items:
                           properties:
                             $patch:
+                              maxLength: 131072
                               type: string
                               x-kubernetes-validations:
                               - message: 'a container cannot be deleted or replaced:
@@ -12021,9 +13549,11 @@ spec:
                         items:
                           type: object
                           x-kubernetes-preserve-unknown-fields: true
+                        maxItems: 5000
                         nullable: true
                         type: array
                       restartPolicy:
+                        maxLength: 131072
                         type: string
                         x-kubernetes-validations:
                         - message: 'the controller sets the pod''s restartPolicy:
@@ -12033,6 +13563,7 @@ spec:
                         items:
                           type: object
                           x-kubernetes-preserve-unknown-fields: true
+                        maxItems: 5000
                         nullable: true
                         type: array
                     type: object
@@ -12064,6 +13595,7 @@ spec:
                       name.
                     properties:
                       name:
+                        maxLength: 131072
                         type: string
                     required:
                     - name
@@ -12076,16 +13608,20 @@ spec:
                     items:
                       properties:
                         name:
+                          maxLength: 131072
                           type: string
                         value:
+                          maxLength: 131072
                           type: string
                         valueFrom:
                           properties:
                             configMapKeyRef:
                               properties:
                                 key:
+                                  maxLength: 131072
                                   type: string
                                 name:
+                                  maxLength: 131072
                                   type: string
                                 optional:
                                   type: boolean
@@ -12096,8 +13632,10 @@ spec:
                             fieldRef:
                               properties:
                                 apiVersion:
+                                  maxLength: 131072
                                   type: string
                                 fieldPath:
+                                  maxLength: 131072
                                   type: string
                               required:
                               - fieldPath
@@ -12105,11 +13643,13 @@ spec:
                             resourceFieldRef:
                               properties:
                                 containerName:
+                                  maxLength: 131072
                                   type: string
                                 divisor:
                                   nullable: true
                                   x-kubernetes-int-or-string: true
                                 resource:
+                                  maxLength: 131072
                                   type: string
                               required:
                               - resource
@@ -12117,8 +13657,10 @@ spec:
                             secretKeyRef:
                               properties:
                                 key:
+                                  maxLength: 131072
                                   type: string
                                 name:
+                                  maxLength: 131072
                                   type: string
                                 optional:
                                   type: boolean
@@ -12130,6 +13672,7 @@ spec:
                       required:
                       - name
                       type: object
+                    maxItems: 5000
                     type: array
                     x-kubernetes-list-map-keys:
                     - name
@@ -12141,6 +13684,7 @@ spec:
                         configMapRef:
                           properties:
                             name:
+                              maxLength: 131072
                               type: string
                             optional:
                               type: boolean
@@ -12148,10 +13692,12 @@ spec:
                           - name
                           type: object
                         prefix:
+                          maxLength: 131072
                           type: string
                         secretRef:
                           properties:
                             name:
+                              maxLength: 131072
                               type: string
                             optional:
                               type: boolean
@@ -12159,9 +13705,11 @@ spec:
                           - name
                           type: object
                       type: object
+                    maxItems: 5000
                     type: array
                   image:
                     description: As in spec.jvb.
+                    maxLength: 131072
                     nullable: true
                     type: string
                   imagePullPolicy:
@@ -12177,29 +13725,37 @@ spec:
                     items:
                       properties:
                         name:
+                          maxLength: 131072
                           type: string
                       required:
                       - name
                       type: object
                       x-kubernetes-preserve-unknown-fields: true
+                    maxItems: 5000
                     type: array
                     x-kubernetes-list-map-keys:
                     - name
                     x-kubernetes-list-type: map
                   nodeSelector:
                     additionalProperties:
+                      maxLength: 131072
                       type: string
                     description: As in spec.jvb.
+                    maxProperties: 5000
                     type: object
                   podAnnotations:
                     additionalProperties:
+                      maxLength: 131072
                       type: string
                     description: As in spec.jvb.
+                    maxProperties: 5000
                     type: object
                   podLabels:
                     additionalProperties:
+                      maxLength: 131072
                       type: string
                     description: As in spec.jvb.
+                    maxProperties: 5000
                     type: object
                   podTemplate:
                     description: As in spec.jvb.
@@ -12209,6 +13765,7 @@ spec:
                         properties:
                           annotations:
                             additionalProperties:
+                              maxLength: 131072
                               nullable: true
                               type: string
                             maxProperties: 256
@@ -12219,6 +13776,7 @@ spec:
                               rule: self.all(k, !k.matches('^([$]|apps[.]jit[.]si/|app[.]kubernetes[.]io/(name|instance|component|managed-by|part-of)$)'))
                           labels:
                             additionalProperties:
+                              maxLength: 131072
                               nullable: true
                               type: string
                             maxProperties: 256
@@ -12234,6 +13792,7 @@ spec:
                             items:
                               properties:
                                 $patch:
+                                  maxLength: 131072
                                   type: string
                                   x-kubernetes-validations:
                                   - message: 'a container cannot be deleted or replaced:
@@ -12252,9 +13811,11 @@ spec:
                             items:
                               type: object
                               x-kubernetes-preserve-unknown-fields: true
+                            maxItems: 5000
                             nullable: true
                             type: array
                           restartPolicy:
+                            maxLength: 131072
                             type: string
                             x-kubernetes-validations:
                             - message: 'the controller sets the pod''s restartPolicy:
@@ -12264,6 +13825,7 @@ spec:
                             items:
                               type: object
                               x-kubernetes-preserve-unknown-fields: true
+                            maxItems: 5000
                             nullable: true
                             type: array
                         type: object
@@ -12272,6 +13834,7 @@ spec:
                     x-kubernetes-map-type: atomic
                   priorityClassName:
                     description: As in spec.jvb.
+                    maxLength: 131072
                     nullable: true
                     type: string
                   resources:
@@ -12281,20 +13844,25 @@ spec:
                         items:
                           properties:
                             name:
+                              maxLength: 131072
                               type: string
                             request:
+                              maxLength: 131072
                               type: string
                           required:
                           - name
                           type: object
+                        maxItems: 5000
                         type: array
                       limits:
                         additionalProperties:
                           x-kubernetes-int-or-string: true
+                        maxProperties: 5000
                         type: object
                       requests:
                         additionalProperties:
                           x-kubernetes-int-or-string: true
+                        maxProperties: 5000
                         type: object
                     type: object
                   serviceAccountName:
@@ -12311,17 +13879,22 @@ spec:
                     items:
                       properties:
                         effect:
+                          maxLength: 131072
                           type: string
                         key:
+                          maxLength: 131072
                           type: string
                         operator:
+                          maxLength: 131072
                           type: string
                         tolerationSeconds:
                           format: int64
                           type: integer
                         value:
+                          maxLength: 131072
                           type: string
                       type: object
+                    maxItems: 5000
                     type: array
                   topologySpreadConstraints:
                     description: As in spec.jvb.
@@ -12333,26 +13906,35 @@ spec:
                               items:
                                 properties:
                                   key:
+                                    maxLength: 131072
                                     type: string
                                   operator:
+                                    maxLength: 131072
                                     type: string
                                   values:
                                     items:
+                                      maxLength: 131072
                                       type: string
+                                    maxItems: 5000
                                     type: array
                                 required:
                                 - key
                                 - operator
                                 type: object
+                              maxItems: 5000
                               type: array
                             matchLabels:
                               additionalProperties:
+                                maxLength: 131072
                                 type: string
+                              maxProperties: 5000
                               type: object
                           type: object
                         matchLabelKeys:
                           items:
+                            maxLength: 131072
                             type: string
+                          maxItems: 5000
                           type: array
                         maxSkew:
                           format: int32
@@ -12361,41 +13943,53 @@ spec:
                           format: int32
                           type: integer
                         nodeAffinityPolicy:
+                          maxLength: 131072
                           type: string
                         nodeTaintsPolicy:
+                          maxLength: 131072
                           type: string
                         topologyKey:
+                          maxLength: 131072
                           type: string
                         whenUnsatisfiable:
+                          maxLength: 131072
                           type: string
                       required:
                       - maxSkew
                       - topologyKey
                       - whenUnsatisfiable
                       type: object
+                    maxItems: 5000
                     type: array
                   volumeMounts:
                     description: As in spec.jvb.
                     items:
                       properties:
                         mountPath:
+                          maxLength: 131072
                           type: string
                         mountPropagation:
+                          maxLength: 131072
                           type: string
                         name:
+                          maxLength: 131072
                           type: string
                         readOnly:
                           type: boolean
                         recursiveReadOnly:
+                          maxLength: 131072
                           type: string
                         subPath:
+                          maxLength: 131072
                           type: string
                         subPathExpr:
+                          maxLength: 131072
                           type: string
                       required:
                       - mountPath
                       - name
                       type: object
+                    maxItems: 5000
                     type: array
                     x-kubernetes-list-map-keys:
                     - mountPath
@@ -12405,11 +13999,13 @@ spec:
                     items:
                       properties:
                         name:
+                          maxLength: 131072
                           type: string
                       required:
                       - name
                       type: object
                       x-kubernetes-preserve-unknown-fields: true
+                    maxItems: 5000
                     type: array
                     x-kubernetes-list-map-keys:
                     - name
@@ -12422,6 +14018,7 @@ spec:
                 description: |-
                   Number of changes to each Secret and ConfigMap that the pods read. The controller sets this field in the shards
                   of a Jitsi, and ignores it in a standalone shard.
+                maxProperties: 5000
                 type: object
               region:
                 description: |-
@@ -12467,6 +14064,7 @@ spec:
                         type: string
                       region:
                         description: Region used to sign requests. Defaults to `us-east-1`.
+                        maxLength: 131072
                         nullable: true
                         type: string
                       secret:
@@ -12474,6 +14072,7 @@ spec:
                           `ACCESS_KEY` and `SECRET_KEY` keys.
                         properties:
                           name:
+                            maxLength: 131072
                             type: string
                         required:
                         - name
@@ -12494,16 +14093,20 @@ spec:
                     items:
                       properties:
                         name:
+                          maxLength: 131072
                           type: string
                         value:
+                          maxLength: 131072
                           type: string
                         valueFrom:
                           properties:
                             configMapKeyRef:
                               properties:
                                 key:
+                                  maxLength: 131072
                                   type: string
                                 name:
+                                  maxLength: 131072
                                   type: string
                                 optional:
                                   type: boolean
@@ -12514,8 +14117,10 @@ spec:
                             fieldRef:
                               properties:
                                 apiVersion:
+                                  maxLength: 131072
                                   type: string
                                 fieldPath:
+                                  maxLength: 131072
                                   type: string
                               required:
                               - fieldPath
@@ -12523,11 +14128,13 @@ spec:
                             resourceFieldRef:
                               properties:
                                 containerName:
+                                  maxLength: 131072
                                   type: string
                                 divisor:
                                   nullable: true
                                   x-kubernetes-int-or-string: true
                                 resource:
+                                  maxLength: 131072
                                   type: string
                               required:
                               - resource
@@ -12535,8 +14142,10 @@ spec:
                             secretKeyRef:
                               properties:
                                 key:
+                                  maxLength: 131072
                                   type: string
                                 name:
+                                  maxLength: 131072
                                   type: string
                                 optional:
                                   type: boolean
@@ -12548,6 +14157,7 @@ spec:
                       required:
                       - name
                       type: object
+                    maxItems: 5000
                     type: array
                     x-kubernetes-list-map-keys:
                     - name
@@ -12559,6 +14169,7 @@ spec:
                         configMapRef:
                           properties:
                             name:
+                              maxLength: 131072
                               type: string
                             optional:
                               type: boolean
@@ -12566,10 +14177,12 @@ spec:
                           - name
                           type: object
                         prefix:
+                          maxLength: 131072
                           type: string
                         secretRef:
                           properties:
                             name:
+                              maxLength: 131072
                               type: string
                             optional:
                               type: boolean
@@ -12577,6 +14190,7 @@ spec:
                           - name
                           type: object
                       type: object
+                    maxItems: 5000
                     type: array
                   finalizeScriptCM:
                     description: |-
@@ -12584,12 +14198,14 @@ spec:
                       the recording's directory, and is repeated until it succeeds. The pod is then deleted with its files.
                     properties:
                       name:
+                        maxLength: 131072
                         type: string
                     required:
                     - name
                     type: object
                   image:
                     description: As in spec.jvb.
+                    maxLength: 131072
                     nullable: true
                     type: string
                   imagePullPolicy:
@@ -12605,11 +14221,13 @@ spec:
                     items:
                       properties:
                         name:
+                          maxLength: 131072
                           type: string
                       required:
                       - name
                       type: object
                       x-kubernetes-preserve-unknown-fields: true
+                    maxItems: 5000
                     type: array
                     x-kubernetes-list-map-keys:
                     - name
@@ -12626,18 +14244,24 @@ spec:
                       rule: self >= 0 && self <= 1000
                   nodeSelector:
                     additionalProperties:
+                      maxLength: 131072
                       type: string
                     description: As in spec.jvb.
+                    maxProperties: 5000
                     type: object
                   podAnnotations:
                     additionalProperties:
+                      maxLength: 131072
                       type: string
                     description: As in spec.jvb.
+                    maxProperties: 5000
                     type: object
                   podLabels:
                     additionalProperties:
+                      maxLength: 131072
                       type: string
                     description: As in spec.jvb.
+                    maxProperties: 5000
                     type: object
                   podTemplate:
                     description: As in spec.jvb.
@@ -12647,6 +14271,7 @@ spec:
                         properties:
                           annotations:
                             additionalProperties:
+                              maxLength: 131072
                               nullable: true
                               type: string
                             maxProperties: 256
@@ -12657,6 +14282,7 @@ spec:
                               rule: self.all(k, !k.matches('^([$]|apps[.]jit[.]si/|app[.]kubernetes[.]io/(name|instance|component|managed-by|part-of)$)'))
                           labels:
                             additionalProperties:
+                              maxLength: 131072
                               nullable: true
                               type: string
                             maxProperties: 256
@@ -12672,6 +14298,7 @@ spec:
                             items:
                               properties:
                                 $patch:
+                                  maxLength: 131072
                                   type: string
                                   x-kubernetes-validations:
                                   - message: 'a container cannot be deleted or replaced:
@@ -12690,9 +14317,11 @@ spec:
                             items:
                               type: object
                               x-kubernetes-preserve-unknown-fields: true
+                            maxItems: 5000
                             nullable: true
                             type: array
                           restartPolicy:
+                            maxLength: 131072
                             type: string
                             x-kubernetes-validations:
                             - message: 'the controller sets the pod''s restartPolicy:
@@ -12702,6 +14331,7 @@ spec:
                             items:
                               type: object
                               x-kubernetes-preserve-unknown-fields: true
+                            maxItems: 5000
                             nullable: true
                             type: array
                         type: object
@@ -12710,6 +14340,7 @@ spec:
                     x-kubernetes-map-type: atomic
                   priorityClassName:
                     description: As in spec.jvb.
+                    maxLength: 131072
                     nullable: true
                     type: string
                   recordingDeadline:
@@ -12739,20 +14370,25 @@ spec:
                         items:
                           properties:
                             name:
+                              maxLength: 131072
                               type: string
                             request:
+                              maxLength: 131072
                               type: string
                           required:
                           - name
                           type: object
+                        maxItems: 5000
                         type: array
                       limits:
                         additionalProperties:
                           x-kubernetes-int-or-string: true
+                        maxProperties: 5000
                         type: object
                       requests:
                         additionalProperties:
                           x-kubernetes-int-or-string: true
+                        maxProperties: 5000
                         type: object
                     type: object
                   scaling:
@@ -13028,17 +14664,22 @@ spec:
                     items:
                       properties:
                         effect:
+                          maxLength: 131072
                           type: string
                         key:
+                          maxLength: 131072
                           type: string
                         operator:
+                          maxLength: 131072
                           type: string
                         tolerationSeconds:
                           format: int64
                           type: integer
                         value:
+                          maxLength: 131072
                           type: string
                       type: object
+                    maxItems: 5000
                     type: array
                   topologySpreadConstraints:
                     description: As in spec.jvb.
@@ -13050,26 +14691,35 @@ spec:
                               items:
                                 properties:
                                   key:
+                                    maxLength: 131072
                                     type: string
                                   operator:
+                                    maxLength: 131072
                                     type: string
                                   values:
                                     items:
+                                      maxLength: 131072
                                       type: string
+                                    maxItems: 5000
                                     type: array
                                 required:
                                 - key
                                 - operator
                                 type: object
+                              maxItems: 5000
                               type: array
                             matchLabels:
                               additionalProperties:
+                                maxLength: 131072
                                 type: string
+                              maxProperties: 5000
                               type: object
                           type: object
                         matchLabelKeys:
                           items:
+                            maxLength: 131072
                             type: string
+                          maxItems: 5000
                           type: array
                         maxSkew:
                           format: int32
@@ -13078,41 +14728,53 @@ spec:
                           format: int32
                           type: integer
                         nodeAffinityPolicy:
+                          maxLength: 131072
                           type: string
                         nodeTaintsPolicy:
+                          maxLength: 131072
                           type: string
                         topologyKey:
+                          maxLength: 131072
                           type: string
                         whenUnsatisfiable:
+                          maxLength: 131072
                           type: string
                       required:
                       - maxSkew
                       - topologyKey
                       - whenUnsatisfiable
                       type: object
+                    maxItems: 5000
                     type: array
                   volumeMounts:
                     description: As in spec.jvb.
                     items:
                       properties:
                         mountPath:
+                          maxLength: 131072
                           type: string
                         mountPropagation:
+                          maxLength: 131072
                           type: string
                         name:
+                          maxLength: 131072
                           type: string
                         readOnly:
                           type: boolean
                         recursiveReadOnly:
+                          maxLength: 131072
                           type: string
                         subPath:
+                          maxLength: 131072
                           type: string
                         subPathExpr:
+                          maxLength: 131072
                           type: string
                       required:
                       - mountPath
                       - name
                       type: object
+                    maxItems: 5000
                     type: array
                     x-kubernetes-list-map-keys:
                     - mountPath
@@ -13122,11 +14784,13 @@ spec:
                     items:
                       properties:
                         name:
+                          maxLength: 131072
                           type: string
                       required:
                       - name
                       type: object
                       x-kubernetes-preserve-unknown-fields: true
+                    maxItems: 5000
                     type: array
                     x-kubernetes-list-map-keys:
                     - name
@@ -13167,16 +14831,20 @@ spec:
                     items:
                       properties:
                         name:
+                          maxLength: 131072
                           type: string
                         value:
+                          maxLength: 131072
                           type: string
                         valueFrom:
                           properties:
                             configMapKeyRef:
                               properties:
                                 key:
+                                  maxLength: 131072
                                   type: string
                                 name:
+                                  maxLength: 131072
                                   type: string
                                 optional:
                                   type: boolean
@@ -13187,8 +14855,10 @@ spec:
                             fieldRef:
                               properties:
                                 apiVersion:
+                                  maxLength: 131072
                                   type: string
                                 fieldPath:
+                                  maxLength: 131072
                                   type: string
                               required:
                               - fieldPath
@@ -13196,11 +14866,13 @@ spec:
                             resourceFieldRef:
                               properties:
                                 containerName:
+                                  maxLength: 131072
                                   type: string
                                 divisor:
                                   nullable: true
                                   x-kubernetes-int-or-string: true
                                 resource:
+                                  maxLength: 131072
                                   type: string
                               required:
                               - resource
@@ -13208,8 +14880,10 @@ spec:
                             secretKeyRef:
                               properties:
                                 key:
+                                  maxLength: 131072
                                   type: string
                                 name:
+                                  maxLength: 131072
                                   type: string
                                 optional:
                                   type: boolean
@@ -13221,6 +14895,7 @@ spec:
                       required:
                       - name
                       type: object
+                    maxItems: 5000
                     type: array
                     x-kubernetes-list-map-keys:
                     - name
@@ -13232,6 +14907,7 @@ spec:
                         configMapRef:
                           properties:
                             name:
+                              maxLength: 131072
                               type: string
                             optional:
                               type: boolean
@@ -13239,10 +14915,12 @@ spec:
                           - name
                           type: object
                         prefix:
+                          maxLength: 131072
                           type: string
                         secretRef:
                           properties:
                             name:
+                              maxLength: 131072
                               type: string
                             optional:
                               type: boolean
@@ -13250,9 +14928,11 @@ spec:
                           - name
                           type: object
                       type: object
+                    maxItems: 5000
                     type: array
                   image:
                     description: As in spec.jvb.
+                    maxLength: 131072
                     nullable: true
                     type: string
                   imagePullPolicy:
@@ -13268,29 +14948,37 @@ spec:
                     items:
                       properties:
                         name:
+                          maxLength: 131072
                           type: string
                       required:
                       - name
                       type: object
                       x-kubernetes-preserve-unknown-fields: true
+                    maxItems: 5000
                     type: array
                     x-kubernetes-list-map-keys:
                     - name
                     x-kubernetes-list-type: map
                   nodeSelector:
                     additionalProperties:
+                      maxLength: 131072
                       type: string
                     description: As in spec.jvb.
+                    maxProperties: 5000
                     type: object
                   podAnnotations:
                     additionalProperties:
+                      maxLength: 131072
                       type: string
                     description: As in spec.jvb.
+                    maxProperties: 5000
                     type: object
                   podLabels:
                     additionalProperties:
+                      maxLength: 131072
                       type: string
                     description: As in spec.jvb.
+                    maxProperties: 5000
                     type: object
                   podTemplate:
                     description: As in spec.jvb.
@@ -13300,6 +14988,7 @@ spec:
                         properties:
                           annotations:
                             additionalProperties:
+                              maxLength: 131072
                               nullable: true
                               type: string
                             maxProperties: 256
@@ -13310,6 +14999,7 @@ spec:
                               rule: self.all(k, !k.matches('^([$]|apps[.]jit[.]si/|app[.]kubernetes[.]io/(name|instance|component|managed-by|part-of)$)'))
                           labels:
                             additionalProperties:
+                              maxLength: 131072
                               nullable: true
                               type: string
                             maxProperties: 256
@@ -13325,6 +15015,7 @@ spec:
                             items:
                               properties:
                                 $patch:
+                                  maxLength: 131072
                                   type: string
                                   x-kubernetes-validations:
                                   - message: 'a container cannot be deleted or replaced:
@@ -13343,9 +15034,11 @@ spec:
                             items:
                               type: object
                               x-kubernetes-preserve-unknown-fields: true
+                            maxItems: 5000
                             nullable: true
                             type: array
                           restartPolicy:
+                            maxLength: 131072
                             type: string
                             x-kubernetes-validations:
                             - message: 'the controller sets the pod''s restartPolicy:
@@ -13355,6 +15048,7 @@ spec:
                             items:
                               type: object
                               x-kubernetes-preserve-unknown-fields: true
+                            maxItems: 5000
                             nullable: true
                             type: array
                         type: object
@@ -13363,6 +15057,7 @@ spec:
                     x-kubernetes-map-type: atomic
                   priorityClassName:
                     description: As in spec.jvb.
+                    maxLength: 131072
                     nullable: true
                     type: string
                   resources:
@@ -13372,20 +15067,25 @@ spec:
                         items:
                           properties:
                             name:
+                              maxLength: 131072
                               type: string
                             request:
+                              maxLength: 131072
                               type: string
                           required:
                           - name
                           type: object
+                        maxItems: 5000
                         type: array
                       limits:
                         additionalProperties:
                           x-kubernetes-int-or-string: true
+                        maxProperties: 5000
                         type: object
                       requests:
                         additionalProperties:
                           x-kubernetes-int-or-string: true
+                        maxProperties: 5000
                         type: object
                     type: object
                   secretName:
@@ -13414,17 +15114,22 @@ spec:
                     items:
                       properties:
                         effect:
+                          maxLength: 131072
                           type: string
                         key:
+                          maxLength: 131072
                           type: string
                         operator:
+                          maxLength: 131072
                           type: string
                         tolerationSeconds:
                           format: int64
                           type: integer
                         value:
+                          maxLength: 131072
                           type: string
                       type: object
+                    maxItems: 5000
                     type: array
                   topologySpreadConstraints:
                     description: As in spec.jvb.
@@ -13436,26 +15141,35 @@ spec:
                               items:
                                 properties:
                                   key:
+                                    maxLength: 131072
                                     type: string
                                   operator:
+                                    maxLength: 131072
                                     type: string
                                   values:
                                     items:
+                                      maxLength: 131072
                                       type: string
+                                    maxItems: 5000
                                     type: array
                                 required:
                                 - key
                                 - operator
                                 type: object
+                              maxItems: 5000
                               type: array
                             matchLabels:
                               additionalProperties:
+                                maxLength: 131072
                                 type: string
+                              maxProperties: 5000
                               type: object
                           type: object
                         matchLabelKeys:
                           items:
+                            maxLength: 131072
                             type: string
+                          maxItems: 5000
                           type: array
                         maxSkew:
                           format: int32
@@ -13464,18 +15178,23 @@ spec:
                           format: int32
                           type: integer
                         nodeAffinityPolicy:
+                          maxLength: 131072
                           type: string
                         nodeTaintsPolicy:
+                          maxLength: 131072
                           type: string
                         topologyKey:
+                          maxLength: 131072
                           type: string
                         whenUnsatisfiable:
+                          maxLength: 131072
                           type: string
                       required:
                       - maxSkew
                       - topologyKey
                       - whenUnsatisfiable
                       type: object
+                    maxItems: 5000
                     type: array
                   url:
                     description: |-
@@ -13497,23 +15216,30 @@ spec:
                     items:
                       properties:
                         mountPath:
+                          maxLength: 131072
                           type: string
                         mountPropagation:
+                          maxLength: 131072
                           type: string
                         name:
+                          maxLength: 131072
                           type: string
                         readOnly:
                           type: boolean
                         recursiveReadOnly:
+                          maxLength: 131072
                           type: string
                         subPath:
+                          maxLength: 131072
                           type: string
                         subPathExpr:
+                          maxLength: 131072
                           type: string
                       required:
                       - mountPath
                       - name
                       type: object
+                    maxItems: 5000
                     type: array
                     x-kubernetes-list-map-keys:
                     - mountPath
@@ -13523,11 +15249,13 @@ spec:
                     items:
                       properties:
                         name:
+                          maxLength: 131072
                           type: string
                       required:
                       - name
                       type: object
                       x-kubernetes-preserve-unknown-fields: true
+                    maxItems: 5000
                     type: array
                     x-kubernetes-list-map-keys:
                     - name
@@ -13558,7 +15286,9 @@ spec:
                   `172.16.0.0/12`, `192.168.0.0/16`, `100.64.0.0/10` and `fc00::/7`, with which a claimed address passes no
                   `allow` rule of the proxies.
                 items:
+                  maxLength: 131072
                   type: string
+                maxItems: 5000
                 type: array
               turn:
                 description: 'TURN server that Prosody advertises to clients: an external
@@ -13587,8 +15317,10 @@ spec:
                       TURN server's shared secret (`static-auth-secret` in coturn).
                     properties:
                       key:
+                        maxLength: 131072
                         type: string
                       name:
+                        maxLength: 131072
                         type: string
                       optional:
                         type: boolean
@@ -13606,6 +15338,7 @@ spec:
                         description: |-
                           Image of coturn 4.6 or later. The image must also contain `sh`, `grep` and `sleep`. Defaults to
                           `docker.io/coturn/coturn:4.17.0-r0`.
+                        maxLength: 131072
                         nullable: true
                         type: string
                       resources:
@@ -13617,20 +15350,25 @@ spec:
                             items:
                               properties:
                                 name:
+                                  maxLength: 131072
                                   type: string
                                 request:
+                                  maxLength: 131072
                                   type: string
                               required:
                               - name
                               type: object
+                            maxItems: 5000
                             type: array
                           limits:
                             additionalProperties:
                               x-kubernetes-int-or-string: true
+                            maxProperties: 5000
                             type: object
                           requests:
                             additionalProperties:
                               x-kubernetes-int-or-string: true
+                            maxProperties: 5000
                             type: object
                         type: object
                       service:
@@ -13640,11 +15378,14 @@ spec:
                         properties:
                           annotations:
                             additionalProperties:
+                              maxLength: 131072
                               type: string
                             description: As in spec.jvb.
+                            maxProperties: 5000
                             type: object
                           loadBalancerClass:
                             description: As in spec.jvb.
+                            maxLength: 131072
                             nullable: true
                             type: string
                           nodePort:
@@ -13695,11 +15436,13 @@ spec:
                   rule: '!has(self.server) || !has(self.tls) || self.tls'
               variables:
                 additionalProperties:
+                  maxLength: 131072
                   type: string
                 description: |-
                   Environment variables for the docker-jitsi-meet images. Each variable is passed to the components that read it,
                   and overrides the value that the controller generates, except for values from Secrets, such as the XMPP
                   passwords. Values are not escaped. See "Special characters" in docs/reference/controller.md.
+                maxProperties: 5000
                 type: object
               visitors:
                 description: |-
@@ -13729,16 +15472,20 @@ spec:
                     items:
                       properties:
                         name:
+                          maxLength: 131072
                           type: string
                         value:
+                          maxLength: 131072
                           type: string
                         valueFrom:
                           properties:
                             configMapKeyRef:
                               properties:
                                 key:
+                                  maxLength: 131072
                                   type: string
                                 name:
+                                  maxLength: 131072
                                   type: string
                                 optional:
                                   type: boolean
@@ -13749,8 +15496,10 @@ spec:
                             fieldRef:
                               properties:
                                 apiVersion:
+                                  maxLength: 131072
                                   type: string
                                 fieldPath:
+                                  maxLength: 131072
                                   type: string
                               required:
                               - fieldPath
@@ -13758,11 +15507,13 @@ spec:
                             resourceFieldRef:
                               properties:
                                 containerName:
+                                  maxLength: 131072
                                   type: string
                                 divisor:
                                   nullable: true
                                   x-kubernetes-int-or-string: true
                                 resource:
+                                  maxLength: 131072
                                   type: string
                               required:
                               - resource
@@ -13770,8 +15521,10 @@ spec:
                             secretKeyRef:
                               properties:
                                 key:
+                                  maxLength: 131072
                                   type: string
                                 name:
+                                  maxLength: 131072
                                   type: string
                                 optional:
                                   type: boolean
@@ -13783,6 +15536,7 @@ spec:
                       required:
                       - name
                       type: object
+                    maxItems: 5000
                     type: array
                     x-kubernetes-list-map-keys:
                     - name
@@ -13794,6 +15548,7 @@ spec:
                         configMapRef:
                           properties:
                             name:
+                              maxLength: 131072
                               type: string
                             optional:
                               type: boolean
@@ -13801,10 +15556,12 @@ spec:
                           - name
                           type: object
                         prefix:
+                          maxLength: 131072
                           type: string
                         secretRef:
                           properties:
                             name:
+                              maxLength: 131072
                               type: string
                             optional:
                               type: boolean
@@ -13812,9 +15569,11 @@ spec:
                           - name
                           type: object
                       type: object
+                    maxItems: 5000
                     type: array
                   image:
                     description: As in spec.jvb.
+                    maxLength: 131072
                     nullable: true
                     type: string
                   imagePullPolicy:
@@ -13830,19 +15589,23 @@ spec:
                     items:
                       properties:
                         name:
+                          maxLength: 131072
                           type: string
                       required:
                       - name
                       type: object
                       x-kubernetes-preserve-unknown-fields: true
+                    maxItems: 5000
                     type: array
                     x-kubernetes-list-map-keys:
                     - name
                     x-kubernetes-list-type: map
                   nodeSelector:
                     additionalProperties:
+                      maxLength: 131072
                       type: string
                     description: As in spec.jvb.
+                    maxProperties: 5000
                     type: object
                   nodes:
                     description: |-
@@ -13865,13 +15628,17 @@ spec:
                       rule: self >= 1 && self <= 10000
                   podAnnotations:
                     additionalProperties:
+                      maxLength: 131072
                       type: string
                     description: As in spec.jvb.
+                    maxProperties: 5000
                     type: object
                   podLabels:
                     additionalProperties:
+                      maxLength: 131072
                       type: string
                     description: As in spec.jvb.
+                    maxProperties: 5000
                     type: object
                   podTemplate:
                     description: As in spec.jvb.
@@ -13881,6 +15648,7 @@ spec:
                         properties:
                           annotations:
                             additionalProperties:
+                              maxLength: 131072
                               nullable: true
                               type: string
                             maxProperties: 256
@@ -13891,6 +15659,7 @@ spec:
                               rule: self.all(k, !k.matches('^([$]|apps[.]jit[.]si/|app[.]kubernetes[.]io/(name|instance|component|managed-by|part-of)$)'))
                           labels:
                             additionalProperties:
+                              maxLength: 131072
                               nullable: true
                               type: string
                             maxProperties: 256
@@ -13906,6 +15675,7 @@ spec:
                             items:
                               properties:
                                 $patch:
+                                  maxLength: 131072
                                   type: string
                                   x-kubernetes-validations:
                                   - message: 'a container cannot be deleted or replaced:
@@ -13924,9 +15694,11 @@ spec:
                             items:
                               type: object
                               x-kubernetes-preserve-unknown-fields: true
+                            maxItems: 5000
                             nullable: true
                             type: array
                           restartPolicy:
+                            maxLength: 131072
                             type: string
                             x-kubernetes-validations:
                             - message: 'the controller sets the pod''s restartPolicy:
@@ -13936,6 +15708,7 @@ spec:
                             items:
                               type: object
                               x-kubernetes-preserve-unknown-fields: true
+                            maxItems: 5000
                             nullable: true
                             type: array
                         type: object
@@ -13944,6 +15717,7 @@ spec:
                     x-kubernetes-map-type: atomic
                   priorityClassName:
                     description: As in spec.jvb.
+                    maxLength: 131072
                     nullable: true
                     type: string
                   resources:
@@ -13953,20 +15727,25 @@ spec:
                         items:
                           properties:
                             name:
+                              maxLength: 131072
                               type: string
                             request:
+                              maxLength: 131072
                               type: string
                           required:
                           - name
                           type: object
+                        maxItems: 5000
                         type: array
                       limits:
                         additionalProperties:
                           x-kubernetes-int-or-string: true
+                        maxProperties: 5000
                         type: object
                       requests:
                         additionalProperties:
                           x-kubernetes-int-or-string: true
+                        maxProperties: 5000
                         type: object
                     type: object
                   serviceAccountName:
@@ -13983,17 +15762,22 @@ spec:
                     items:
                       properties:
                         effect:
+                          maxLength: 131072
                           type: string
                         key:
+                          maxLength: 131072
                           type: string
                         operator:
+                          maxLength: 131072
                           type: string
                         tolerationSeconds:
                           format: int64
                           type: integer
                         value:
+                          maxLength: 131072
                           type: string
                       type: object
+                    maxItems: 5000
                     type: array
                   topologySpreadConstraints:
                     description: As in spec.jvb.
@@ -14005,26 +15789,35 @@ spec:
                               items:
                                 properties:
                                   key:
+                                    maxLength: 131072
                                     type: string
                                   operator:
+                                    maxLength: 131072
                                     type: string
                                   values:
                                     items:
+                                      maxLength: 131072
                                       type: string
+                                    maxItems: 5000
                                     type: array
                                 required:
                                 - key
                                 - operator
                                 type: object
+                              maxItems: 5000
                               type: array
                             matchLabels:
                               additionalProperties:
+                                maxLength: 131072
                                 type: string
+                              maxProperties: 5000
                               type: object
                           type: object
                         matchLabelKeys:
                           items:
+                            maxLength: 131072
                             type: string
+                          maxItems: 5000
                           type: array
                         maxSkew:
                           format: int32
@@ -14033,41 +15826,53 @@ spec:
                           format: int32
                           type: integer
                         nodeAffinityPolicy:
+                          maxLength: 131072
                           type: string
                         nodeTaintsPolicy:
+                          maxLength: 131072
                           type: string
                         topologyKey:
+                          maxLength: 131072
                           type: string
                         whenUnsatisfiable:
+                          maxLength: 131072
                           type: string
                       required:
                       - maxSkew
                       - topologyKey
                       - whenUnsatisfiable
                       type: object
+                    maxItems: 5000
                     type: array
                   volumeMounts:
                     description: As in spec.jvb.
                     items:
                       properties:
                         mountPath:
+                          maxLength: 131072
                           type: string
                         mountPropagation:
+                          maxLength: 131072
                           type: string
                         name:
+                          maxLength: 131072
                           type: string
                         readOnly:
                           type: boolean
                         recursiveReadOnly:
+                          maxLength: 131072
                           type: string
                         subPath:
+                          maxLength: 131072
                           type: string
                         subPathExpr:
+                          maxLength: 131072
                           type: string
                       required:
                       - mountPath
                       - name
                       type: object
+                    maxItems: 5000
                     type: array
                     x-kubernetes-list-map-keys:
                     - mountPath
@@ -14077,11 +15882,13 @@ spec:
                     items:
                       properties:
                         name:
+                          maxLength: 131072
                           type: string
                       required:
                       - name
                       type: object
                       x-kubernetes-preserve-unknown-fields: true
+                    maxItems: 5000
                     type: array
                     x-kubernetes-list-map-keys:
                     - name
@@ -14101,6 +15908,7 @@ spec:
                       replaces `body.html`.
                     properties:
                       name:
+                        maxLength: 131072
                         type: string
                     required:
                     - name
@@ -14112,6 +15920,7 @@ spec:
                       `interface_config.js`.
                     properties:
                       name:
+                        maxLength: 131072
                         type: string
                     required:
                     - name
@@ -14121,6 +15930,7 @@ spec:
                       is appended to `config.js`.
                     properties:
                       name:
+                        maxLength: 131072
                         type: string
                     required:
                     - name
@@ -14130,6 +15940,7 @@ spec:
                       whose content is appended to `interface_config.js`.
                     properties:
                       name:
+                        maxLength: 131072
                         type: string
                     required:
                     - name
@@ -14139,6 +15950,7 @@ spec:
                       replaces `title.html`.
                     properties:
                       name:
+                        maxLength: 131072
                         type: string
                     required:
                     - name
@@ -14151,16 +15963,20 @@ spec:
                     items:
                       properties:
                         name:
+                          maxLength: 131072
                           type: string
                         value:
+                          maxLength: 131072
                           type: string
                         valueFrom:
                           properties:
                             configMapKeyRef:
                               properties:
                                 key:
+                                  maxLength: 131072
                                   type: string
                                 name:
+                                  maxLength: 131072
                                   type: string
                                 optional:
                                   type: boolean
@@ -14171,8 +15987,10 @@ spec:
                             fieldRef:
                               properties:
                                 apiVersion:
+                                  maxLength: 131072
                                   type: string
                                 fieldPath:
+                                  maxLength: 131072
                                   type: string
                               required:
                               - fieldPath
@@ -14180,11 +15998,13 @@ spec:
                             resourceFieldRef:
                               properties:
                                 containerName:
+                                  maxLength: 131072
                                   type: string
                                 divisor:
                                   nullable: true
                                   x-kubernetes-int-or-string: true
                                 resource:
+                                  maxLength: 131072
                                   type: string
                               required:
                               - resource
@@ -14192,8 +16012,10 @@ spec:
                             secretKeyRef:
                               properties:
                                 key:
+                                  maxLength: 131072
                                   type: string
                                 name:
+                                  maxLength: 131072
                                   type: string
                                 optional:
                                   type: boolean
@@ -14205,6 +16027,7 @@ spec:
                       required:
                       - name
                       type: object
+                    maxItems: 5000
                     type: array
                     x-kubernetes-list-map-keys:
                     - name
@@ -14216,6 +16039,7 @@ spec:
                         configMapRef:
                           properties:
                             name:
+                              maxLength: 131072
                               type: string
                             optional:
                               type: boolean
@@ -14223,10 +16047,12 @@ spec:
                           - name
                           type: object
                         prefix:
+                          maxLength: 131072
                           type: string
                         secretRef:
                           properties:
                             name:
+                              maxLength: 131072
                               type: string
                             optional:
                               type: boolean
@@ -14234,6 +16060,7 @@ spec:
                           - name
                           type: object
                       type: object
+                    maxItems: 5000
                     type: array
                   externalScaling:
                     description: |-
@@ -14242,6 +16069,7 @@ spec:
                     type: boolean
                   image:
                     description: As in spec.jvb.
+                    maxLength: 131072
                     nullable: true
                     type: string
                   imagePullPolicy:
@@ -14257,29 +16085,37 @@ spec:
                     items:
                       properties:
                         name:
+                          maxLength: 131072
                           type: string
                       required:
                       - name
                       type: object
                       x-kubernetes-preserve-unknown-fields: true
+                    maxItems: 5000
                     type: array
                     x-kubernetes-list-map-keys:
                     - name
                     x-kubernetes-list-type: map
                   nodeSelector:
                     additionalProperties:
+                      maxLength: 131072
                       type: string
                     description: As in spec.jvb.
+                    maxProperties: 5000
                     type: object
                   podAnnotations:
                     additionalProperties:
+                      maxLength: 131072
                       type: string
                     description: As in spec.jvb.
+                    maxProperties: 5000
                     type: object
                   podLabels:
                     additionalProperties:
+                      maxLength: 131072
                       type: string
                     description: As in spec.jvb.
+                    maxProperties: 5000
                     type: object
                   podTemplate:
                     description: As in spec.jvb.
@@ -14289,6 +16125,7 @@ spec:
                         properties:
                           annotations:
                             additionalProperties:
+                              maxLength: 131072
                               nullable: true
                               type: string
                             maxProperties: 256
@@ -14299,6 +16136,7 @@ spec:
                               rule: self.all(k, !k.matches('^([$]|apps[.]jit[.]si/|app[.]kubernetes[.]io/(name|instance|component|managed-by|part-of)$)'))
                           labels:
                             additionalProperties:
+                              maxLength: 131072
                               nullable: true
                               type: string
                             maxProperties: 256
@@ -14314,6 +16152,7 @@ spec:
                             items:
                               properties:
                                 $patch:
+                                  maxLength: 131072
                                   type: string
                                   x-kubernetes-validations:
                                   - message: 'a container cannot be deleted or replaced:
@@ -14332,9 +16171,11 @@ spec:
                             items:
                               type: object
                               x-kubernetes-preserve-unknown-fields: true
+                            maxItems: 5000
                             nullable: true
                             type: array
                           restartPolicy:
+                            maxLength: 131072
                             type: string
                             x-kubernetes-validations:
                             - message: 'the controller sets the pod''s restartPolicy:
@@ -14344,6 +16185,7 @@ spec:
                             items:
                               type: object
                               x-kubernetes-preserve-unknown-fields: true
+                            maxItems: 5000
                             nullable: true
                             type: array
                         type: object
@@ -14352,6 +16194,7 @@ spec:
                     x-kubernetes-map-type: atomic
                   priorityClassName:
                     description: As in spec.jvb.
+                    maxLength: 131072
                     nullable: true
                     type: string
                   replicas:
@@ -14371,20 +16214,25 @@ spec:
                         items:
                           properties:
                             name:
+                              maxLength: 131072
                               type: string
                             request:
+                              maxLength: 131072
                               type: string
                           required:
                           - name
                           type: object
+                        maxItems: 5000
                         type: array
                       limits:
                         additionalProperties:
                           x-kubernetes-int-or-string: true
+                        maxProperties: 5000
                         type: object
                       requests:
                         additionalProperties:
                           x-kubernetes-int-or-string: true
+                        maxProperties: 5000
                         type: object
                     type: object
                   serviceAccountName:
@@ -14401,17 +16249,22 @@ spec:
                     items:
                       properties:
                         effect:
+                          maxLength: 131072
                           type: string
                         key:
+                          maxLength: 131072
                           type: string
                         operator:
+                          maxLength: 131072
                           type: string
                         tolerationSeconds:
                           format: int64
                           type: integer
                         value:
+                          maxLength: 131072
                           type: string
                       type: object
+                    maxItems: 5000
                     type: array
                   topologySpreadConstraints:
                     description: As in spec.jvb.
@@ -14423,26 +16276,35 @@ spec:
                               items:
                                 properties:
                                   key:
+                                    maxLength: 131072
                                     type: string
                                   operator:
+                                    maxLength: 131072
                                     type: string
                                   values:
                                     items:
+                                      maxLength: 131072
                                       type: string
+                                    maxItems: 5000
                                     type: array
                                 required:
                                 - key
                                 - operator
                                 type: object
+                              maxItems: 5000
                               type: array
                             matchLabels:
                               additionalProperties:
+                                maxLength: 131072
                                 type: string
+                              maxProperties: 5000
                               type: object
                           type: object
                         matchLabelKeys:
                           items:
+                            maxLength: 131072
                             type: string
+                          maxItems: 5000
                           type: array
                         maxSkew:
                           format: int32
@@ -14451,41 +16313,53 @@ spec:
                           format: int32
                           type: integer
                         nodeAffinityPolicy:
+                          maxLength: 131072
                           type: string
                         nodeTaintsPolicy:
+                          maxLength: 131072
                           type: string
                         topologyKey:
+                          maxLength: 131072
                           type: string
                         whenUnsatisfiable:
+                          maxLength: 131072
                           type: string
                       required:
                       - maxSkew
                       - topologyKey
                       - whenUnsatisfiable
                       type: object
+                    maxItems: 5000
                     type: array
                   volumeMounts:
                     description: As in spec.jvb.
                     items:
                       properties:
                         mountPath:
+                          maxLength: 131072
                           type: string
                         mountPropagation:
+                          maxLength: 131072
                           type: string
                         name:
+                          maxLength: 131072
                           type: string
                         readOnly:
                           type: boolean
                         recursiveReadOnly:
+                          maxLength: 131072
                           type: string
                         subPath:
+                          maxLength: 131072
                           type: string
                         subPathExpr:
+                          maxLength: 131072
                           type: string
                       required:
                       - mountPath
                       - name
                       type: object
+                    maxItems: 5000
                     type: array
                     x-kubernetes-list-map-keys:
                     - mountPath
@@ -14495,11 +16369,13 @@ spec:
                     items:
                       properties:
                         name:
+                          maxLength: 131072
                           type: string
                       required:
                       - name
                       type: object
                       x-kubernetes-preserve-unknown-fields: true
+                    maxItems: 5000
                     type: array
                     x-kubernetes-list-map-keys:
                     - name

@@ -232,6 +232,9 @@ data:
     state=/run/roompin
     # Disk space in MiB that is kept free for the end of a recording.
     reserve=256
+    # A file that occupies up to this many MiB of the node's disk. Its directory exists only if recordings are on that disk.
+    ballast=/ballast/file
+    max_ballast=1024
 
     # Runs pgrep or pkill on the processes of this container only, because a pod can share its process namespace.
     own() {
@@ -294,6 +297,45 @@ data:
         done
     }
 
+    # Prints how many MiB the pod may still write, if its recordings are on the volume $1.
+    left_of_limit() {
+        limit=${ROOMPIN_DISK_LIMIT:-0}
+        used=$(du -smxc "$1" /run /config 2>/dev/null | tail -n 1 | cut -f 1)
+        [ "$limit" = 0 ] && echo 999999 || echo $((limit - used - (limit / 4 < reserve ? limit / 4 : reserve)))
+    }
+
+    # Prints the free space in MiB that a node's disk of $1 MiB must keep. On a small disk, the full reserve would end a
+    # recording before the kubelet deletes images.
+    min_free() {
+        threshold=${ROOMPIN_EVICTION_PERCENT:-$(cat $state/threshold 2>/dev/null)}
+        # The kubelet's own spelling is `10%`, and an error in the arithmetic would end this script.
+        threshold=${threshold%%[!0-9]*}
+        echo $(($1 * ${threshold:-15} / 100 + ($1 / 200 < 64 ? 64 : $1 / 200 < reserve ? $1 / 200 : reserve)))
+    }
+
+    # The kubelet deletes unused images if it finds less than 16 % of the disk free, but looks only every 5 minutes. By then
+    # a recording may have reached 15 %, where evictions start. So the ballast takes a disk that is near 16 % just below
+    # that mark, and shrinks as others write. Space is then short only after the kubelet has deleted what it can.
+    adjust_ballast() {
+        read -r size free <<END
+    $(df -m --output=size,avail "${ballast%/*}" 2>/dev/null | tail -n 1)
+    END
+        [ -n "$free" ] || return
+
+        held=$(($(stat -c %s $ballast 2>/dev/null || echo 0) / 1048576))
+        target=$((size * 16 / 100 - 8))
+        wanted=$((free + held - target))
+        if [ "$wanted" -le 0 ] || [ "$wanted" -gt $max_ballast ] || [ $((target - 32)) -lt "$(min_free "$size")" ] ||
+            [ "$wanted" -gt "$(left_of_limit /storage)" ]; then
+            [ ! -e $ballast ] || rm $ballast
+        elif [ "$wanted" -lt "$held" ]; then
+            truncate -s "${wanted}M" $ballast
+        else
+            # It grows slowly, because other recorders on the node see the same free space.
+            fallocate -l "$((wanted < held + 8 ? wanted : held + 8))M" $ballast 2>/dev/null
+        fi
+    }
+
     # Succeeds if the recording in $1 is about to fill its volume, or to get the pod evicted.
     is_disk_short() {
         read -r size free mount <<END
@@ -304,14 +346,7 @@ data:
 
         # Other volumes do not count towards the pod's ephemeral storage.
         findmnt -no SOURCE "$mount" | grep -q 'kubernetes.io~empty-dir' || return
-        used=$(du -smxc "$mount" /run /config 2>/dev/null | tail -n 1 | cut -f 1)
-        limit=${ROOMPIN_DISK_LIMIT:-0}
-        [ "$limit" = 0 ] || [ $((limit - used)) -gt $((limit / 4 < reserve ? limit / 4 : reserve)) ] || return 0
-
-        threshold=${ROOMPIN_EVICTION_PERCENT:-$(cat $state/threshold 2>/dev/null)}
-        # The kubelet's own spelling is `10%`, and an error in the arithmetic would end this script.
-        threshold=${threshold%%[!0-9]*}
-        [ $((free - reserve)) -lt $((size * ${threshold:-15} / 100)) ]
+        [ "$(left_of_limit "$mount")" -le 0 ] || [ "$free" -lt "$(min_free "$size")" ]
     }
 
     # A kubelet admits no pod below its threshold for evictions. That is 15 % by default, and 10 % or 5 % in some distributions.
@@ -329,6 +364,7 @@ data:
 
     # On SIGTERM, ffmpeg completes its file. Jibri stores that, and reports an error, so that Jicofo tries another recorder.
     protect_recording() {
+        adjust_ballast
         if [ ! -s $state/directory ] || [ -e $state/crash ] || [ -e $state/storing ]; then return; fi
 
         if is_disk_short "$(cat $state/directory)" && own pkill -TERM -x ffmpeg; then
@@ -425,7 +461,9 @@ data:
     supervise() (
         flock 8
         [ ! -e $state/done ] || exit 0
-        if ! wait_for_session; then
+        wait_for_session && crashed=false || crashed=true
+        rm -f $ballast
+        if $crashed; then
             keep_jibri_down >/dev/null 2>&1 8>&- &
             store_partial_recording
         fi
@@ -2924,38 +2962,6 @@ apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
 metadata:
   labels:
-    app.kubernetes.io/component: web
-    app.kubernetes.io/instance: jitsi-sample-0
-    app.kubernetes.io/managed-by: roompin-controller
-    app.kubernetes.io/name: jitsi
-    app.kubernetes.io/part-of: jitsi
-    apps.jit.si/jitsi: jitsi-sample
-    apps.jit.si/shard: jitsi-sample-0
-  name: jitsi-sample-0-web
-  namespace: default
-  ownerReferences:
-  - apiVersion: apps.jit.si/v1alpha1
-    blockOwnerDeletion: true
-    controller: true
-    kind: JitsiShard
-    name: jitsi-sample-0
-    uid: "7"
-spec:
-  ingress:
-  - ports:
-    - port: 8000
-      protocol: TCP
-  podSelector:
-    matchLabels:
-      app.kubernetes.io/component: web
-      apps.jit.si/shard: jitsi-sample-0
-  policyTypes:
-  - Ingress
----
-apiVersion: networking.k8s.io/v1
-kind: NetworkPolicy
-metadata:
-  labels:
     app.kubernetes.io/component: proxy
     app.kubernetes.io/instance: jitsi-sample
     app.kubernetes.io/managed-by: roompin-controller
@@ -2999,13 +3005,53 @@ spec:
   policyTypes:
   - Ingress
 ---
+apiVersion: networking.k8s.io/v1
+kind: NetworkPolicy
+metadata:
+  labels:
+    app.kubernetes.io/component: web
+    app.kubernetes.io/instance: jitsi-sample
+    app.kubernetes.io/managed-by: roompin-controller
+    app.kubernetes.io/name: jitsi
+    app.kubernetes.io/part-of: jitsi
+    apps.jit.si/jitsi: jitsi-sample
+  name: jitsi-sample-web
+  namespace: default
+  ownerReferences:
+  - apiVersion: apps.jit.si/v1alpha1
+    blockOwnerDeletion: true
+    controller: true
+    kind: Jitsi
+    name: jitsi-sample
+    uid: ""
+spec:
+  ingress:
+  - from:
+    - podSelector:
+        matchLabels:
+          app.kubernetes.io/component: proxy
+          apps.jit.si/jitsi: jitsi-sample
+    - podSelector:
+        matchLabels:
+          app.kubernetes.io/component: jigasi
+          apps.jit.si/jitsi: jitsi-sample
+    ports:
+    - port: 8000
+      protocol: TCP
+  podSelector:
+    matchLabels:
+      app.kubernetes.io/component: web
+      apps.jit.si/jitsi: jitsi-sample
+  policyTypes:
+  - Ingress
+---
 apiVersion: v1
 kind: Pod
 metadata:
   annotations:
     apps.jit.si/env-checksum: 29b749e20ec657bb
-    apps.jit.si/files-checksum: 6288ba2d414ce54f
-    apps.jit.si/template-revision: b6bc72dea9f44343
+    apps.jit.si/files-checksum: c2226f731105fd30
+    apps.jit.si/template-revision: e395e60391571e73
     cluster-autoscaler.kubernetes.io/safe-to-evict: "true"
     karpenter.sh/do-not-disrupt: "false"
   labels:
@@ -3136,6 +3182,8 @@ spec:
       name: tmp
     - mountPath: /storage
       name: recordings
+    - mountPath: /ballast
+      name: roompin-ballast
     - mountPath: /dev/shm
       name: shm
     - mountPath: /config/custom-jibri.conf
@@ -3181,6 +3229,8 @@ spec:
     name: tmp
   - emptyDir: {}
     name: recordings
+  - emptyDir: {}
+    name: roompin-ballast
   - emptyDir:
       medium: Memory
       sizeLimit: 2Gi
@@ -3210,7 +3260,7 @@ kind: Pod
 metadata:
   annotations:
     apps.jit.si/env-checksum: 29b749e20ec657bb
-    apps.jit.si/files-checksum: 6288ba2d414ce54f
+    apps.jit.si/files-checksum: c2226f731105fd30
     apps.jit.si/protected-until: "1970-01-01T00:00:00Z"
     apps.jit.si/recording-outcome: ""
     apps.jit.si/template-revision: unsettled
@@ -3347,6 +3397,8 @@ spec:
       name: tmp
     - mountPath: /storage
       name: recordings
+    - mountPath: /ballast
+      name: roompin-ballast
     - mountPath: /dev/shm
       name: shm
     - mountPath: /config/custom-jibri.conf
@@ -3392,6 +3444,8 @@ spec:
     name: tmp
   - emptyDir: {}
     name: recordings
+  - emptyDir: {}
+    name: roompin-ballast
   - emptyDir:
       medium: Memory
       sizeLimit: 2Gi
