@@ -7,13 +7,15 @@
 use std::{
     collections::BTreeSet,
     net::{IpAddr, Ipv6Addr, SocketAddr},
-    sync::Arc,
+    sync::{
+        Arc,
+        atomic::{AtomicU64, AtomicUsize, Ordering::Relaxed},
+    },
     time::Duration,
 };
 
 use arc_swap::ArcSwap;
 use dashmap::DashMap;
-use parking_lot::Mutex;
 
 use super::Client;
 use crate::time::Timestamp;
@@ -78,8 +80,9 @@ pub struct Peers {
     addresses: ArcSwap<BTreeSet<SocketAddr>>,
     /// Only a peer adds an entry, and only for one of its flows, so the peers' flow limits bound this table.
     owners: DashMap<Client, (SocketAddr, Timestamp)>,
-    /// The current second, and the number of offers in it.
-    offers: Mutex<(u64, usize)>,
+    /// The second in which `offers` were made.
+    second: AtomicU64,
+    offers: AtomicUsize,
 }
 
 impl Peers {
@@ -109,17 +112,20 @@ impl Peers {
     /// owner receives the offer on the address on which it has received the client's own packets.
     #[must_use]
     pub fn offer(&self, client: Client, now: Timestamp) -> Vec<SocketAddr> {
+        let second = now.0 / 1000;
+        if self.second.load(Relaxed) < second && self.second.fetch_max(second, Relaxed) < second {
+            self.offers.store(0, Relaxed);
+        }
+
         // A TURN server in the router's pod has the same address in every pod.
-        if client.address.ip() == client.via {
+        if client.address.ip() == client.via || self.offers.load(Relaxed) >= MAX_OFFERS_PER_SECOND {
             return Vec::new();
         }
 
         let is_other = |peer: &SocketAddr| peer.is_ipv4() == client.via.is_ipv4() && peer.ip() != client.via;
         let peers: Vec<_> = self.addresses.load().iter().copied().filter(is_other).collect();
-
-        let (second, mut offers) = (now.0 / 1000, self.offers.lock());
-        *offers = (second, peers.len() + if offers.0 == second { offers.1 } else { 0 });
-        if offers.1 > MAX_OFFERS_PER_SECOND { Vec::new() } else { peers }
+        self.offers.fetch_add(peers.len(), Relaxed);
+        peers
     }
 
     /// Forgets silent and removed owners, and returns the number of flows for which this router is the entry.
