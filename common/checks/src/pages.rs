@@ -162,9 +162,12 @@ fn resource_fields_exist() {
     let crd = yaml("deploy/crds/jitsis.yaml");
     let spec = &crd["spec"]["versions"][0]["schema"]["openAPIV3Schema"]["properties"]["spec"]["properties"];
     let sections = ["jvb", "jibri", "sipJibri", "jigasi", "prosody", "jicofo", "web", "networkPolicy"];
+    let values = yaml("deploy/helm/roompin/values.yaml");
     check(10, |span| {
-        let mut parts = field(span)?.split('.');
-        let first = parts.next().filter(|first| sections.contains(first))?;
+        let name = field(span)?;
+        let is_value_of_chart = values.pointer(&format!("/{}", name.replace('.', "/"))).is_some();
+        let mut parts = name.split('.');
+        let first = parts.next().filter(|first| sections.contains(first) && !is_value_of_chart)?;
         let found = parts.try_fold(&spec[first], |schema, part| schema.get("properties")?.get(part));
         // The field name may be followed by a value, as in `jvb.moveEndpoints: atOnce`.
         let value = span.split_once(": ").map(|(_, value)| value);
