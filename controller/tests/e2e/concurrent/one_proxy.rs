@@ -66,7 +66,7 @@ async fn replace_only_proxy_of_the_chart() {
             "ingress": { "enabled": true, "host": "chart.example.org", "tlsSecretName": "chart.example.org-tls" },
         },
     });
-    let install = format!("helm install front deploy/helm/roompin -n {} --skip-crds --wait", site.namespace);
+    let install = format!("helm install front deploy/helm/roompin -n {} --wait", site.namespace);
     site.run(&format!("{install} --values - <<<'{values}'")).await;
     let calls = start_calls(&site).await;
 
