@@ -74,10 +74,6 @@ async fn node_drain_of_each_node_in_turn() {
         let mut drain =
             drain.args(["drain", node, "--delete-emptydir-data", selector]).kill_on_drop(true).spawn().unwrap();
 
-        // A web server's eviction closes its connections, and a login that is in progress has no session to resume.
-        let web_servers = async || pods_on(&site, node, "app.kubernetes.io/component=web").await;
-        site.wait_until("the web servers' eviction", async || web_servers().await.is_empty()).await;
-
         with_new_rooms(&site, async {
             let later = call_elsewhere(&site, node).await;
             join_all(calls.iter().map(Call::verify)).await;

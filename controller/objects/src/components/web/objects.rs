@@ -1,7 +1,10 @@
 //! The Deployment and Service of the web servers.
 
 use controller_api::{REGION_LABEL, SHARD_STATE_LABEL, ShardState};
-use k8s_openapi::api::{apps::v1::Deployment, core::v1::Affinity};
+use k8s_openapi::api::{
+    apps::v1::Deployment,
+    core::v1::{Affinity, Lifecycle},
+};
 
 use super::nginx;
 use crate::{
@@ -67,6 +70,8 @@ pub(super) fn deployment(shard: &WiredShard<'_>) -> Object {
             // without Prosody.
             readiness: Some(pod::http_get("http", "/http-bind", pod::READINESS)),
             liveness: Some(pod::tcp("http", pod::LIVENESS)),
+            // A login has no session to resume yet, so it must finish after the proxies have stopped using the pod.
+            lifecycle: Some(Lifecycle { pre_stop: Some(pod::hook("sleep 10")), ..Default::default() }),
             affinity,
             ..shard.pod_parts(WEB, env, annotations)
         },
