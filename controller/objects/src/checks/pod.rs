@@ -7,9 +7,13 @@ use k8s_openapi::{
     api::core::v1::{LocalObjectReference, ResourceRequirements},
     apimachinery::pkg::api::resource::Quantity,
 };
+use serde_json::json;
 
 use super::{defaults::Defaults, problems::Problems, syntax::variable, variables};
-use crate::model::{Component, PodModel};
+use crate::{
+    model::{Component, PodModel},
+    quantity,
+};
 
 /// The default image of a component, and how it is pulled.
 pub(crate) struct Source<'a> {
@@ -61,6 +65,10 @@ pub(crate) fn resolve(
         variables::advise(&format!("{path}.env"), &variable.name, variable.value.as_deref(), problems);
     }
 
+    if let Some(resources) = &settings.resources {
+        check_resources(&format!("{path}.resources"), resources, problems);
+    }
+
     PodModel {
         image,
         pull_policy: settings.image_pull_policy.clone().unwrap_or_else(|| source.pull_policy.to_owned()),
@@ -80,6 +88,26 @@ pub(crate) fn resolve(
         annotations: settings.pod_annotations.clone(),
         labels: settings.pod_labels.clone(),
         pull_secrets: source.pull_secrets.to_vec(),
+    }
+}
+
+/// Rejects resources for which the API server would refuse every pod.
+fn check_resources(path: &str, resources: &ResourceRequirements, problems: &mut Problems) {
+    let amount = |quantity: &Quantity| quantity::amount(&json!(quantity.0.trim())).filter(|amount| *amount >= 0.0);
+
+    for (field, quantities) in [("requests", &resources.requests), ("limits", &resources.limits)] {
+        for (name, quantity) in quantities.iter().flatten() {
+            let limit = resources.limits.as_ref().and_then(|limits| amount(limits.get(name)?));
+            let advice = match amount(quantity) {
+                None => "must be a quantity, such as 2, '500m' or '1Gi'",
+                // The tolerance covers the rounding errors of different units.
+                Some(amount) if limit.is_some_and(|limit| amount > limit * (1.0 + 1e-12)) => {
+                    "must not exceed its limit"
+                }
+                Some(_) => continue,
+            };
+            problems.add(format!("{path}.{field}.{name}"), advice);
+        }
     }
 }
 

@@ -200,6 +200,14 @@
   - "spec.jibri.podTemplate.spec.volumes[1]: has no 'name', which identifies the items of this list; add it"
   - "spec.jibri.podTemplate.spec.volumes[run].$retainKeys: is not supported; use '$patch: replace' or '$patch: delete'"
   - "spec.jibri.podTemplate.spec.volumes[tmp]: '$patch: replace' in a list replaces the whole list, and must be an item of its own; to replace one item, list it with '$patch: delete' and then again with its new fields"
+# The API server would refuse these pods. Equal amounts in different units are valid.
+- spec:
+    jvb: {resources: {requests: {memory: 2Gi, cpu: 300m}, limits: {memory: 1Gi, cpu: "0.3"}}}
+    proxy: {resources: {requests: {memory: 1GB}, limits: {cpu: "-1"}}}
+  refused:
+  - "spec.jvb.resources.requests.memory: must not exceed its limit"
+  - "spec.proxy.resources.limits.cpu: must be a quantity, such as 2, '500m' or '1Gi'"
+  - "spec.proxy.resources.requests.memory: must be a quantity, such as 2, '500m' or '1Gi'"
 # An overlay must not remove or change what the controller relies on.
 - spec:
     podTemplate:
