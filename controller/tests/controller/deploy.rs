@@ -2,8 +2,8 @@
 //! and the programs can parse the rendered configuration.
 
 mod chart;
-mod examples;
 mod configuration;
+mod examples;
 mod platform;
 mod quick_start;
 mod release;

@@ -189,7 +189,7 @@ async fn preview_agrees_with_changes_in_place() {
         (json!({"drainDeadline": "2m"}), "has changes in drainDeadline."),
         (json!({"web": {"env": env}}), "restarted, because of web.env (EXTRA)\n  web restarts"),
         (json!({"web": null}), "restarted, because of web.env (EXTRA)\n  web restarts"),
-        (json!({"web": {"replicas": 3}}), "updated, because of web.replicas"),
+        (json!({"web": {"replicas": 3}}), "because of web.replicas\n  web scales from 1 to 3 pods."),
         (json!({"jvb": {"strategy": {"replicas": 2}}}), "jvb scales from 1 to 2 pods."),
         (json!({"jvb": bridges}), "because of jvb.resources.requests.memory\n  jvb restarts"),
         (json!({"jvb": null}), "jvb scales from 2 to 1 pod."),

@@ -21,6 +21,7 @@ use crate::{apply::read, kube_client::cache::matches};
 
 /// Number of objects in one page of a list. The preview can share the controller's memory limit.
 const PAGE_SIZE: u32 = 100;
+const LACK: &str = "NOT ENOUGH";
 
 /// Amounts by their names in a quota, such as `pods` and `requests.cpu`.
 type Usage = BTreeMap<String, f64>;
@@ -39,6 +40,15 @@ pub(crate) struct Demand {
     pub(crate) pods: Vec<Pods>,
     /// Label selectors of the existing pods that are gone by then.
     pub(crate) freed: Vec<String>,
+    /// Label selectors with the pods that replace them. Each new pod starts before an old one stops.
+    pub(crate) rolling: Vec<(String, Pods)>,
+}
+
+/// The difference between the present and one moment of the rollout.
+struct Moment {
+    pods: Vec<Pods>,
+    /// The indices of the running pods that are gone.
+    freed: BTreeSet<usize>,
 }
 
 struct Running {
@@ -87,7 +97,7 @@ pub(crate) fn group_pod(model: &ShardModel, kind: GroupKind) -> Option<(&GroupMo
 
 /// Returns the report on the capacity, or nothing if no stage needs a new pod.
 pub(super) async fn check(client: &Client, namespace: &str, stages: &[Demand]) -> Result<Vec<String>, Error> {
-    if stages.iter().flat_map(|stage| &stage.pods).all(|pods| pods.count == Some(0)) {
+    if stages.iter().all(|stage| stage.rolling.is_empty() && stage.pods.iter().all(|pods| pods.count == Some(0))) {
         return Ok(Vec::new());
     }
 
@@ -107,23 +117,20 @@ pub(super) async fn check(client: &Client, namespace: &str, stages: &[Demand]) -
     let nodes = list::<Node, _>(client, None, usable_node).await?;
     let quotas = list::<ResourceQuota, _>(client, Some(namespace), |quota| Some(json!(quota))).await?;
 
-    let mut peak = Usage::new();
-    for (name, amount) in stages.iter().flat_map(|stage| stage.growth(&pods, nodes.as_deref())) {
-        let highest = peak.entry(name).or_default();
-        *highest = highest.max(amount);
-    }
+    let moments: Vec<_> = stages.iter().flat_map(|stage| stage.moments(&pods)).collect();
+    let peak = peak(&moments, &pods, nodes.as_deref());
 
     let of_quotas = match quotas {
         None => vec!["unknown, because this user may not list ResourceQuotas".to_owned()],
         Some(quotas) if quotas.is_empty() => vec!["none".to_owned()],
-        Some(quotas) => quotas.iter().map(|quota| quota_verdict(quota, &peak, stages)).collect(),
+        Some(quotas) => quotas.iter().map(|quota| quota_verdict(quota, &peak, &moments)).collect(),
     };
     let unplaced =
-        nodes.as_ref().map(|nodes| stages.iter().map(|stage| stage.unplaced(&pods, nodes)).max_by_key(Vec::len));
+        nodes.as_ref().map(|nodes| moments.iter().map(|moment| moment.unplaced(&pods, nodes)).max_by_key(Vec::len));
     let of_nodes = match unplaced.map(Option::unwrap_or_default) {
         None => "unknown, because this user may not list nodes".to_owned(),
         Some(unplaced) if !unplaced.is_empty() => format!(
-            "NOT ENOUGH for {} ({}), unless a node autoscaler adds nodes",
+            "{LACK} for {} ({}), unless a node autoscaler adds nodes",
             count(unplaced.len() as u64, "pod"),
             fields::list(&Vec::from_iter(BTreeSet::from_iter(unplaced)))
         ),
@@ -135,7 +142,19 @@ pub(super) async fn check(client: &Client, namespace: &str, stages: &[Demand]) -
     let mut lines = vec![format!("Extra capacity at the peak: pods {number}, CPU {cpu}, memory {memory}.")];
     lines.extend(of_quotas.iter().map(|verdict| format!("  Quota: {verdict}.")));
     lines.push(format!("  Nodes: {of_nodes}."));
+    if of_quotas.iter().chain([&of_nodes]).any(|verdict| verdict.starts_with(LACK)) {
+        lines.push("  Without that capacity, the rollout takes longer, or waits until a shard is empty.".to_owned());
+    }
     Ok(lines)
+}
+
+fn peak(moments: &[Moment], running: &[Running], nodes: Option<&[Value]>) -> Usage {
+    let mut peak = Usage::new();
+    for (name, amount) in moments.iter().flat_map(|moment| moment.growth(running, nodes)) {
+        let highest = peak.entry(name).or_default();
+        *highest = highest.max(amount);
+    }
+    peak
 }
 
 /// Lists objects page by page, and keeps what `reduce` returns. Returns `None` if that is forbidden.
@@ -167,10 +186,25 @@ async fn list<K: Resource<DynamicType = ()>, T>(
 }
 
 impl Demand {
-    fn frees(&self, pod: &Running) -> bool {
-        pod.own.as_ref().is_some_and(|meta| self.freed.iter().any(|selector| matches(meta, selector)))
-    }
+    /// Returns the moments at which the first and the last of the rolling pods start. One of them needs the most.
+    fn moments(&self, running: &[Running]) -> [Moment; 2] {
+        let selected = |selector: &String| -> Vec<usize> {
+            let is_selected = |index: &usize| running[*index].own.as_ref().is_some_and(|meta| matches(meta, selector));
+            (0..running.len()).filter(is_selected).collect()
+        };
 
+        [false, true].map(|is_last| {
+            let mut moment = Moment { pods: self.pods.clone(), freed: self.freed.iter().flat_map(selected).collect() };
+            for (selector, new) in &self.rolling {
+                moment.pods.push(Pods { count: if is_last { new.count } else { Some(1) }, ..new.clone() });
+                moment.freed.extend(selected(selector).into_iter().skip(1).filter(|_| is_last));
+            }
+            moment
+        })
+    }
+}
+
+impl Moment {
     /// Returns what the namespace uses in addition. Without `nodes`, a DaemonSet counts for those that have pods.
     fn growth(&self, running: &[Running], nodes: Option<&[Value]>) -> Usage {
         let mut sum = Usage::new();
@@ -181,7 +215,7 @@ impl Demand {
             });
             add(&mut sum, &usage(spec), count as f64);
         }
-        running.iter().filter(|pod| self.frees(pod)).for_each(|pod| add(&mut sum, &pod.usage, -1.0));
+        self.freed.iter().for_each(|index| add(&mut sum, &running[*index].usage, -1.0));
         sum
     }
 
@@ -189,7 +223,7 @@ impl Demand {
     fn unplaced(&self, running: &[Running], nodes: &[Value]) -> Vec<String> {
         let mut free: BTreeMap<_, _> =
             nodes.iter().map(|node| (node["name"].as_str().unwrap_or_default(), (node, allocatable(node)))).collect();
-        for pod in running.iter().filter(|pod| !self.frees(pod)) {
+        for (_, pod) in running.iter().enumerate().filter(|(index, _)| !self.freed.contains(index)) {
             if let Some((_, left)) = free.get_mut(pod.node.as_str()) {
                 add(left, &pod.usage, -1.0);
             }
@@ -222,8 +256,8 @@ impl Demand {
     }
 }
 
-fn quota_verdict(quota: &Value, peak: &Usage, stages: &[Demand]) -> String {
-    let pods = stages.iter().flat_map(|stage| &stage.pods).filter(|pods| pods.count != Some(0));
+fn quota_verdict(quota: &Value, peak: &Usage, moments: &[Moment]) -> String {
+    let pods = moments.iter().flat_map(|moment| &moment.pods).filter(|pods| pods.count != Some(0));
     let is_scoped = !quota["spec"]["scopes"].is_null() || !quota["spec"]["scopeSelector"].is_null();
 
     let (mut lacking, mut unknown) = (Vec::new(), Vec::new());
@@ -250,7 +284,7 @@ fn quota_verdict(quota: &Value, peak: &Usage, stages: &[Demand]) -> String {
 
     let name = quota["metadata"]["name"].as_str().unwrap_or_default();
     if !lacking.is_empty() {
-        format!("NOT ENOUGH {} in {name}", lacking.join(", "))
+        format!("{LACK} {} in {name}", lacking.join(", "))
     } else if unknown.is_empty() {
         format!("enough in {name}")
     } else {
@@ -338,5 +372,24 @@ fn show(name: &str, amount: f64) -> String {
         format!("{:.0}Mi", amount / 1_048_576.0)
     } else {
         ((amount * 1000.0).round() / 1000.0).to_string()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn rolling_restart_needs_room_for_old_and_new_pods() {
+        let spec = |cpu: u32| json!({"containers": [{"resources": {"requests": {"cpu": cpu}}}]});
+        let own = Some(ObjectMeta { labels: Some([("app".into(), "jvb".into())].into()), ..ObjectMeta::default() });
+        let running = [(); 3].map(|()| Running { own: own.clone(), node: String::new(), usage: usage(&spec(4)) });
+
+        let extra_cpu = |cpu| {
+            let rolling = vec![("app=jvb".to_owned(), Pods { spec: spec(cpu), count: Some(3) })];
+            let moments = Demand { rolling, ..Demand::default() }.moments(&running);
+            show("cpu", amount(&peak(&moments, &running, None), "requests.cpu"))
+        };
+        assert_eq!([1, 4, 10].map(extra_cpu), ["1", "4", "22"]);
     }
 }

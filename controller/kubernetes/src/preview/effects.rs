@@ -95,14 +95,17 @@ impl Effects {
                 self.lines.push(line);
             }
             self.restarts = true;
-            self.demand.freed.push(selector);
         }
 
-        let count = match after.count {
-            all if restarts => all.map(|all| all + usize::from(surges)),
-            all => Some(all.unwrap_or_default().saturating_sub(before)),
-        };
-        self.demand.pods.push(Pods { count, ..after });
+        if restarts && surges {
+            self.demand.rolling.push((selector, after));
+        } else if restarts {
+            self.demand.freed.push(selector);
+            self.demand.pods.push(after);
+        } else {
+            let count = Some(after.count.unwrap_or_default().saturating_sub(before));
+            self.demand.pods.push(Pods { count, ..after });
+        }
         restarts || resized.is_some()
     }
 

@@ -256,7 +256,8 @@ impl JitsiObservation {
             let pods = pods_of_new[..stage.created].iter().chain(in_place.iter().map(|demand| &demand.pods));
             let deleted = stage.deleted.iter().map(|shard| format!("{SHARD_LABEL}={shard}"));
             let freed = deleted.chain(in_place.iter().flat_map(|demand| demand.freed.iter().cloned()));
-            Demand { pods: pods.flatten().cloned().collect(), freed: freed.collect() }
+            let rolling = in_place.iter().flat_map(|demand| demand.rolling.iter().cloned()).collect();
+            Demand { pods: pods.flatten().cloned().collect(), freed: freed.collect(), rolling }
         });
         stages.collect()
     }
