@@ -92,7 +92,7 @@ async fn wait_for_counts(kit: &TestController, expected: (usize, usize)) {
 
 #[tokio::test(start_paused = true)]
 async fn surge_replaces_four_busy_shards_in_one_deadline() {
-    let kit = busy_site(4, json!({"drainDeadline": "5m", "jvb": {"exposure": "podIP"}})).await;
+    let kit = busy_site(4, json!({"drainDeadline": "2m", "jvb": {"exposure": "podIP"}})).await;
     let generations = async || {
         let shards = kit.shards().list(&ListParams::default()).await.unwrap();
         let mut all = kit.versions().await;
@@ -113,7 +113,7 @@ async fn surge_replaces_four_busy_shards_in_one_deadline() {
     kit.patch_sample(json!({"spec": {"image": {"tag": "new"}}})).await;
     wait_for_counts(&kit, (8, 4)).await;
     kit.wait_ready(4).await;
-    assert!(started.elapsed() < 8 * MINUTE, "{:?}", started.elapsed());
+    assert!(started.elapsed() < 4 * MINUTE, "{:?}", started.elapsed());
 }
 
 #[tokio::test(start_paused = true)]
@@ -124,7 +124,7 @@ async fn surge_with_a_bad_image_takes_at_most_one_shard_out_of_service() {
     wait_stalled(&kit, "cannot be pulled").await;
     assert_eq!(shard_counts(&kit).await, (4, 0));
 
-    kit.patch_sample(json!({"spec": {"prosody": {"image": "prosody:fails-later"}}})).await;
+    kit.patch_sample(json!({"spec": {"prosody": null, "image": {"tag": "fails-later"}}})).await;
     wait_for_counts(&kit, (6, 3)).await;
     (3..6).for_each(|ordinal| kit.conferences.set_fault(&format!("jitsi-sample-{ordinal}"), Some("no bridge")));
     kit.eventually("two old shards return", async || {
