@@ -2698,6 +2698,13 @@ spec:
             name: jitsi-sample-0-env
         image: ghcr.io/jitsi/web:stable-11509-1
         imagePullPolicy: IfNotPresent
+        lifecycle:
+          preStop:
+            exec:
+              command:
+              - /bin/sh
+              - -c
+              - sleep 10
         livenessProbe:
           failureThreshold: 9
           periodSeconds: 20
