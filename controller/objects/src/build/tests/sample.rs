@@ -3,10 +3,10 @@
 use super::*;
 
 #[test]
-fn jitsi_without_proxies_has_only_its_keys() {
+fn jitsi_without_proxies_has_only_its_keys_and_the_web_policy() {
     let objects = build_jitsi(&jitsi_model(&from_spec(&json!({"proxy": {"enabled": false}}))));
     let names: Vec<_> = objects.all().iter().map(|object| format!("{} {}", object.kind(), object.name())).collect();
-    assert_eq!(names, ["Secret meet-key-copies", "Secret meet-shard-key"]);
+    assert_eq!(names, ["Secret meet-key-copies", "Secret meet-shard-key", "NetworkPolicy meet-web"]);
 }
 
 #[test]
