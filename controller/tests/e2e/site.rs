@@ -79,17 +79,17 @@ impl Site {
     /// Installs with the installation guide's commands, changed only in namespace and domain so that scenarios can share a
     /// cluster.
     pub(crate) async fn install_from(tree: &Path, helm_flags: &str, scenario: &str, mut spec: Value) -> Self {
-        // Only the first installation applies the CRDs, because applying them costs the API server seconds of CPU time.
-        static HAS_CRDS: Mutex<bool> = Mutex::const_new(false);
+        // Only an installation that finds no CRDs applies them, because that costs the API server seconds of CPU time.
+        static INSTALLING: Mutex<()> = Mutex::const_new(());
         let site = Self::new(&format!("roompin-e2e-{scenario}"), &format!("{scenario}.example.org"), tree).await;
         let commands = |name| {
             let namespace = format!(" {} ", site.namespace);
             quick_start(name).replace(" jitsi ", &namespace).replace("meet.example.org", &site.domain)
         };
-        let mut has_crds = HAS_CRDS.lock().await;
+        let installing = INSTALLING.lock().await;
+        let has_crds = site.kubectl("get crd/jitsis.apps.jit.si --ignore-not-found -o name").await.contains("jitsis");
         site.run(&format!("{} --skip-crds={has_crds} {helm_flags}", commands("helm"))).await;
-        *has_crds = true;
-        drop(has_crds);
+        drop(installing);
         site.run(&commands("certificate")).await;
 
         spec["domain"] = json!(site.domain);
