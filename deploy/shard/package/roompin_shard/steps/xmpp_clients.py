@@ -31,7 +31,7 @@ def plan(shard: Shard) -> None:
         shard.notes.append(
             f"Recorders, bridges or gateways at {', '.join(remote)} use this Prosody. Before you change DNS, make sure "
             f"that they name each shard's address instead of {shard.domain}: docs/second-server.md#recorders. "
-            f"A bridge also needs the same password on all shards: docs/machines.md#prepare-the-shards."
+            f"For a bridge, see docs/further-hosts.md#a-bridge."
         )
 
 
