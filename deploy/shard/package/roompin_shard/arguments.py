@@ -3,6 +3,7 @@
 import argparse
 import os
 from collections.abc import Callable
+from functools import partial
 from pathlib import Path
 from typing import NoReturn
 
@@ -53,47 +54,42 @@ def create_parser() -> argparse.ArgumentParser:
     version = files.read_text(_VERSION).strip() or "(not installed from a package)"
     parser.add_argument("--version", action="version", version=f"roompin-shard {version}")
     subparsers = parser.add_subparsers(dest="command", metavar="COMMAND", title="commands", required=True)
+    add_command = partial(subparsers.add_parser, allow_abbrev=False)
 
-    setup = subparsers.add_parser(
-        "setup",
-        help="prepare this shard",
-        description=_SETUP,
-        epilog=_EXAMPLE,
-        formatter_class=argparse.RawDescriptionHelpFormatter,
-        allow_abbrev=False,
-    )
+    setup = add_command("setup", help="prepare this shard", description=_SETUP, epilog=_EXAMPLE)
+    setup.formatter_class = argparse.RawDescriptionHelpFormatter
     setup.set_defaults(parser=setup)
     _add_setup_options(setup)
 
-    invite = subparsers.add_parser(
+    invite = add_command(
         "invite",
         help="admit a second machine, and write the file that it needs",
         description="Admits a second machine, and writes this site's configuration, keys and accounts to a file.",
-        allow_abbrev=False,
     )
     invite.add_argument("address", type=_checked(options.peer_address), help="the other machine's IPv4 address")
     invite.add_argument("--output", type=Path, default=INVITATION_FILE, metavar="FILE", help="default: %(default)s")
 
-    join = subparsers.add_parser(
+    join = add_command(
         "join",
         help="make this machine a copy of the one that has invited it",
         description="Replaces this Jitsi's configuration and accounts with those in an invitation, and starts the "
         "proxy. The replaced files are saved in /var/backups. The first run restarts Jitsi.",
-        allow_abbrev=False,
     )
     join.add_argument("file", help="the file that `invite` has written, or - for standard input")
     join.add_argument("--delete", action="store_true", help="delete the file afterwards")
 
-    subparsers.add_parser("follow", help="keep the second machine equal to the first; a service runs this")
-    subparsers.add_parser("list-scripts", help="print the path of each config.js")
+    keep = add_command("keep", help="choose whose accounts and settings both machines keep after a restore")
+    keep.add_argument("name", help="the name of either machine's shard; run this on the first machine")
 
-    undo = subparsers.add_parser(
-        "undo",
-        help="revert the changes of setup",
-        description="Reverts the changes of setup, and keeps all other changes to the same files.",
-        allow_abbrev=False,
-    )
-    for command in (setup, invite, join, undo):
+    bridge = add_command("bridge", help="print the settings with which a bridge on another machine serves this shard")
+    bridge.add_argument("address", type=_checked(options.peer_address), help="that machine's private IPv4 address")
+    bridge.add_argument("public", type=_checked(options.peer_address), help="its public one, which coturn may reach")
+
+    add_command("follow", help="keep the second machine equal to the first; a service runs this")
+    add_command("list-scripts", help="print the path of each config.js")
+
+    undo = add_command("undo", help="revert the changes of setup, and keep all other changes to the same files")
+    for command in (setup, invite, join, keep, undo):
         command.add_argument("--dry-run", action="store_true", help="show the changes as a diff, and make none")
         command.add_argument(
             "--restart", action="store_true", help="restart the services that need it, which interrupts meetings"

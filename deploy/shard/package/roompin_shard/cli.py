@@ -8,7 +8,7 @@ import signal
 import sys
 from dataclasses import replace
 
-from . import commands, files, options, proxy_config, report, state
+from . import commands, files, further_bridge, options, proxy_config, report, state
 from .arguments import create_parser
 from .options import LocalProxy, Options
 from .pairing import commands as pairing
@@ -62,10 +62,17 @@ def _run(arguments: argparse.Namespace) -> None:
         sys.stdout.writelines(f"{path}\n" for path in Shard(Options()).config_scripts)
         return
 
-    if arguments.command == "follow":
-        # The other commands start faster without the service's libraries.
-        from .pairing import service
+    if arguments.command == "bridge":
+        shard = Shard(state.load().options)
+        settings = further_bridge.settings(shard, arguments.address)
+        further_bridge.admit_to_turn(shard, arguments.public)
+        print(settings, end="")
+        return
 
+    # The package is built without the library that this module needs, and its manual page comes from `--help`.
+    from .pairing import service
+
+    if arguments.command == "follow":
         service.run()
         return
 
@@ -76,6 +83,8 @@ def _run(arguments: argparse.Namespace) -> None:
             commands.undo(stored, mode)
         elif arguments.command == "invite":
             pairing.invite(stored, arguments.address, arguments.output, mode)
+        elif arguments.command == "keep":
+            service.keep(stored, arguments.name, mode)
         elif arguments.command == "join":
             with sys.stdin.buffer if arguments.file == "-" else open(arguments.file, "rb") as file:
                 pairing.join(stored, file.read(MAX_INVITATION_BYTES), mode)

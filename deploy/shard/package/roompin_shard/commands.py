@@ -151,7 +151,7 @@ def _commit_setup(changes: list[Change], state: State, key: Path, activate: Call
         activate()
 
     commit_with_state(state, changes, validate)
-    if state.options.peer:
+    if state.options.local:
         system.run("systemctl", "start", "--no-block", "roompin-follow")
 
 

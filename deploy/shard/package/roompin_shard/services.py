@@ -11,6 +11,7 @@ from .problem import Problem
 UNITS = ("nginx", "prosody", "jicofo", "jitsi-videobridge2", "jigasi", "coturn")
 NGINX, PROSODY, JICOFO, BRIDGE, JIGASI, COTURN = UNITS
 PROXY = "roompin-proxy"
+RELOADED = (NGINX, PROXY)
 
 _MODULE = Path("/usr/lib/prosody/modules/mod_roompin_loader.lua")
 _AS_PROSODY = ("runuser", "-u", "prosody", "--")
@@ -53,17 +54,12 @@ def outdated(changed_at: dict[str, float]) -> list[str]:
     """Returns the running services that loaded their configuration before it was changed."""
     # Jicofo must reconnect to a restarted Prosody, and forget that Prosody's conferences.
     changed_at = {**changed_at, JICOFO: max(changed_at.get(unit, 0) for unit in (PROSODY, JICOFO))}
-    units = []
-    for unit in UNITS:
-        loaded_at = _loaded_at(unit)
-        if loaded_at is not None and loaded_at < changed_at.get(unit, 0):
-            units.append(unit)
-    return units
+    return [unit for unit in UNITS if (at := loaded_at(unit)) is not None and at < changed_at.get(unit, 0)]
 
 
 def restart_commands(units: list[str]) -> list[list[str]]:
-    commands = [["systemctl", "reload", NGINX]] if NGINX in units else []
-    if others := [unit for unit in units if unit != NGINX]:
+    commands = [["systemctl", "reload", unit] for unit in units if unit in RELOADED]
+    if others := [unit for unit in units if unit not in RELOADED]:
         commands.append(["systemctl", "restart", *others])
     return commands
 
@@ -75,13 +71,14 @@ def restart(units: list[str]) -> None:
             raise Problem(f"The files are in place, but `{' '.join(command)}` failed:\n{result.output}")
 
     for unit in units:
-        if _loaded_at(unit) is None:
+        if loaded_at(unit) is None:
             raise Problem(f"The files are in place, but {unit} is not running. See `journalctl --unit {unit}`.")
 
 
-def _loaded_at(unit: str) -> float | None:
+def loaded_at(unit: str) -> float | None:
     """Returns the Unix time at which a service last read its configuration, or None if it is not running."""
-    result = system.run("systemctl", "show", "--property=ActiveState,MainPID,InactiveExitTimestampMonotonic", unit)
+    since = "StateChangeTimestampMonotonic" if unit == PROXY else "InactiveExitTimestampMonotonic"
+    result = system.run("systemctl", "show", f"--property=ActiveState,MainPID,{since}", unit)
     if not result.succeeded:
         # Without systemd, nothing shows that the service has been restarted.
         return 0
@@ -90,7 +87,7 @@ def _loaded_at(unit: str) -> float | None:
     if status.get("ActiveState") not in ("active", "activating", "reloading"):
         return None
 
-    age = time.monotonic() - int(status["InactiveExitTimestampMonotonic"]) / 1e6
+    age = time.monotonic() - int(status[since]) / 1e6
     if unit == NGINX:
         # A reload replaces the workers.
         age = min([age, *_ages_of_children(status["MainPID"])])

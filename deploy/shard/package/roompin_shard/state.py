@@ -36,8 +36,9 @@ class State:
     changed_at: dict[str, float] = field(default_factory=dict)
     # The key of what the first machine sends. Unlike the proxy's keys, only root can read it.
     pair_key: str = field(default="", repr=False)
-    # On the second machine: the latest version of the first that it has, and the digest of each file as it arrived.
+    # On the second machine: the latest version of the first that it has.
     version: str = ""
+    # The digest of each file as it arrived on the second machine, or as it has last worked on the first.
     received: dict[str, str] = field(default_factory=dict)
 
     def to_file(self) -> File:

@@ -1,9 +1,12 @@
 """The second machine follows the first. Both are directories, and their programs are stand-ins."""
 
 import hashlib
+import io
 import json
+import re
 import shutil
 import time
+from contextlib import redirect_stdout
 from unittest.mock import patch
 
 from cryptography.fernet import Fernet
@@ -11,39 +14,56 @@ from roompin_shard import network, services, state, system
 from roompin_shard.files import File, Link
 from roompin_shard.pairing import archive, service
 from roompin_shard.pairing.invitation import Invitation
-from test_released_pair import ACCOUNTS, ADDRESSES, RELEASED, PairTest
+from test_released_pair import ACCOUNTS, ADDRESSES, RELEASED, YAML, PairTest
 
 WEB = "usr/share/jitsi-meet"
 LOGO = f"{WEB}/images/watermark.svg"
 CONFIG_JS = "etc/jitsi/meet/meet.test-config.js"
 SITE = "etc/nginx/sites-available/meet.test.conf"
 PROSODY = "etc/prosody/conf.avail/meet.test.cfg.lua"
+JICOFO = "etc/jitsi/jicofo/jicofo.conf"
+TERMS = f"{WEB}/static/terms.html"
+LIVE = "etc/letsencrypt/live/meet.test"
 VERSIONS = "var/lib/prosody/roompin-versions.json"
 ANN, BOB = (f"{ACCOUNTS}/{name}.dat" for name in ["ann", "bob"])
 
 
-class Follow(PairTest):
+class FollowTest(PairTest):
     def setUp(self):
         super().setUp()
         record = json.loads((RELEASED / "31eb02d/shard-pair.json").read_text())
         self.version, self.machine = record["version"], None
-        self.published = self.invitation.with_name("published")
-        self.published.mkdir()
+        self.published = self.root / "published"
+        # The services that have not loaded the first machine's files. All others load them at once.
+        self.unloaded = []
+        self.enterContext(patch.object(services, "loaded_at", self.loaded_at))
+        self.enterContext(patch("roompin_shard.pairing.trial.START_DELAY", -1))
         self.enterContext(patch.object(service, "PUBLISHED", self.published))
-        self.enterContext(patch.object(network, "get", lambda *_: self.response))
-        self.enterContext(patch("builtins.print"))
+        self.enterContext(patch.object(network, "get", self.get))
+        self.log = self.enterContext(redirect_stdout(io.StringIO()))
         self.services = {machine: service.Service() for machine in ADDRESSES}
 
         digests = f"{hashlib.md5(b'Jitsi').hexdigest()}  {self.root.relative_to('/')}/{LOGO}"
         packaged = {LOGO: "Jitsi", "var/lib/dpkg/info/jitsi-meet-web.md5sums": digests}
         for machine in ADDRESSES:
             self.install(machine, record[machine]["before"] | (record[machine]["edited"] if machine == "first" else {}))
+            self.published.mkdir()
             for name, text in packaged.items():
                 (self.root / name).parent.mkdir(parents=True, exist_ok=True)
                 (self.root / name).write_text(text)
             self.root.rename(self.root.with_name(machine))
 
         self.invite_and_join()
+
+    def loaded_at(self, unit):
+        if self.machine != "first":
+            return None
+        return 1 if unit in self.unloaded else time.time()
+
+    def get(self, address, _port, _domain, path, _entity_tag):
+        (machine,) = (name for name in ADDRESSES if ADDRESSES[name] == address)
+        file = self.root.with_name(machine) / "published" / path.removeprefix("/roompin-shard/")
+        return network.Response(200, {"ETag": "1"}, file.read_bytes()) if file.exists() else network.Response(425)
 
     def use(self, machine):
         """Makes this machine's directory the root."""
@@ -78,8 +98,6 @@ class Follow(PairTest):
 
     def publish(self):
         self.assertEqual(self.update("first")["findings"], [])
-        if (self.published / "site").exists():
-            self.response = network.Response(200, {"ETag": "1"}, (self.published / "site").read_bytes())
 
     def sync(self):
         """Returns the second machine's findings, and leaves its directory as the root."""
@@ -93,6 +111,15 @@ class Follow(PairTest):
     def text(self, name):
         return (self.root / name).read_text() if (self.root / name).exists() else None
 
+    def machines_with_new_rooms(self):
+        self.sync()
+        return [machine for machine in ADDRESSES if self.update(machine)["is_current"]]
+
+    def site(self):
+        return self.root.with_name("first") / "published/site"
+
+
+class Follow(FollowTest):
     def test_accounts_settings_and_own_files_arrive_and_disappear(self):
         plugin = "var/lib/prosody/custom_plugins/share/lua/5.4/mod_guard.lua"
         added = {BOB: "bob", ANN: "changed", LOGO: "Hill School", f"{WEB}/static/terms.html": "terms", plugin: "--"}
@@ -103,7 +130,7 @@ class Follow(PairTest):
         self.assertEqual((self.sync(), self.status["is_current"]), ("", True))
         self.assertEqual({name: self.text(name) for name in added}, added)
         self.assertIn("startAudioOnly", self.text(CONFIG_JS))
-        self.assertNotIn(b"Hill", self.response.body)
+        self.assertNotIn(b"Hill", self.site().read_bytes())
 
         self.write("first", LOGO, "Jitsi")
         for name in [BOB, plugin]:
@@ -114,8 +141,9 @@ class Follow(PairTest):
     def test_restart_is_only_reported(self):
         self.edit("first", PROSODY, '"bosh"', '"bosh", "ping"')
         self.commands.clear()
-        with patch.object(services, "_loaded_at", return_value=time.time()):
-            self.assertIn("Run 'sudo systemctl restart prosody jicofo' there", self.sync())
+        self.publish()
+        with patch.object(services, "loaded_at", return_value=time.time()):
+            self.assertIn("Run 'sudo systemctl restart prosody jicofo' there", self.findings())
         self.assertIn('"ping"', self.text(PROSODY))
         self.assertEqual([it for it in self.commands if "restart" in it], [])
 
@@ -153,8 +181,8 @@ class Follow(PairTest):
         self.assertEqual([it.text for it in archive.unpack(saved.read_bytes()).values()], ["changed here"])
 
         saved.unlink()
-        (self.root / ANN).unlink()
-        self.assertRegex(self.sync(), "deleted there have been replaced: .*ann.dat")
+        (self.root / JICOFO).unlink()
+        self.assertRegex(self.sync(), "deleted there have been replaced: .*jicofo.conf")
 
     def test_configuration_file_that_a_package_has_installed_is_not_an_edit(self):
         name, default = "etc/jitsi/jicofo/logging.properties", ".level=INFO"
@@ -203,19 +231,18 @@ class Follow(PairTest):
     def test_nothing_is_written_outside_the_site(self):
         self.publish()
         cipher = Fernet(state.load().pair_key)
-        offer, entries = Invitation.unpack(cipher.decrypt(self.response.body))
         (self.use("second") / "etc/cron.d").mkdir()
+        offer, entries = Invitation.unpack(cipher.decrypt(self.site().read_bytes()))
         (self.root / WEB / "link").symlink_to(self.root / "etc/cron.d")
 
         new_link = {self.root / WEB / "new": Link(str(self.root / "etc/cron.d"))}
         for name, more in [("etc/cron.d/job", {}), (f"{WEB}/link/job", {}), (f"{WEB}/new/job", new_link)]:
             content = offer.pack(entries | more | {self.root / name: File("job")}).text.encode(errors="surrogateescape")
-            self.response = network.Response(200, {"ETag": "1"}, cipher.encrypt(content))
+            self.site().write_bytes(cipher.encrypt(content))
             self.assertIn(name, self.findings())
             self.assertIsNone(self.text("etc/cron.d/job"))
 
     def test_machine_is_behind_until_it_hears_from_the_first(self):
-        self.response = network.Response()
         self.assertIn("gets nothing from the first machine", self.findings())
         self.assertFalse(self.status["is_current"])
 
@@ -226,6 +253,7 @@ class Follow(PairTest):
 
         self.assertIn("lacks the key", self.sync())
         self.assertIsNone(self.text(BOB))
+        self.assertEqual(self.machines_with_new_rooms(), ["first"])
 
     def test_files_that_are_not_copied_are_compared(self):
         self.edit("first", SITE, "proxy_http_version", "location /own/ { alias /var/www/own/; } proxy_http_version")
@@ -241,7 +269,7 @@ class Follow(PairTest):
         self.write("first", BOB, "bob")
 
         self.assertRegex(self.sync(), "bob.dat. Copying is turned off")
-        self.assertEqual((self.text(BOB), self.status["is_current"]), (None, True))
+        self.assertEqual((self.text(BOB), self.machines_with_new_rooms()), (None, ["first"]))
 
     def test_websocket_of_an_old_site_stays_on_after_a_change(self):
         self.edit("first", CONFIG_JS, "websocket: 'wss://meet.test/xmpp-websocket'", "bosh: '//meet.test/http-bind'")
@@ -252,3 +280,220 @@ class Follow(PairTest):
         self.edit("first", CONFIG_JS, "var config = {", "var config = { startAudioOnly: true,")
         self.sync()
         self.assertRegex(self.text(CONFIG_JS), "(?s)startAudioOnly.*config.websocket = ")
+
+    def test_changes_are_logged(self):
+        self.write("first", BOB, "bob")
+        self.write("first", LOGO, "Hill School")
+        (self.root / ANN).unlink()
+        self.sync()
+        self.assertRegex(self.log.getvalue(), "remove .*ann.dat\ncreate .*bob.dat\nedit .*watermark.svg")
+
+    def test_file_that_prosody_names_is_copied_or_reported(self):
+        key, other = "etc/jitsi/file-sharing-service/short_lived_token.key", "var/keys/own.key"
+        own = ["etc/prosody/certs/own.key", "var/log/prosody/prosody.log"]
+        for name in [key, other, *own]:
+            self.write("first", name, "first")
+        lines = f'short_lived_token = {{ key_path = "/{key}" }}\nasap_key_path = "/{other}"\n'
+        lines += f'ssl = {{ key = "/{own[0]}" }}\nlog = {{ info = "/{own[1]}" }}\n'
+        self.edit("first", PROSODY, "plugin_paths", f"{lines}plugin_paths")
+
+        self.assertRegex(self.sync(), r"are not copied: \S*var/keys/own.key. .*Copy them yourself")
+        self.assertEqual([self.text(name) for name in [key, other, *own]], ["first", None, None, None])
+
+    def test_invite_names_what_the_second_machine_needs(self):
+        self.write("first", "srv/recordings/lecture.mp4", "video")
+        self.write("first", "srv/wiki/index.html", "another site")
+        original = {name: self.text(name) for name in [SITE, PROSODY]}
+
+        accounts = "these accounts are not copied"
+        for name, line, note in [
+            (SITE, f"location /recordings/ {{ root {self.root}/srv; }}", r"Files in \S*/srv/recordings are not"),
+            (SITE, f"location ~ ^/recordings/.* {{ root {self.root}/srv; }}", r"Files in \S*/srv/recordings are not"),
+            (PROSODY, 'default_storage = "sql"', accounts),
+            (PROSODY, 'storage = { accounts = "sql" }', accounts),
+            (PROSODY, 'data_path = "/srv/prosody"', accounts),
+            (PROSODY, 'storage = { archive = "sql" }; data_path = "/var/lib/prosody/"', f"^(?!.*{accounts})"),
+        ]:
+            with self.subTest(line):
+                word = "proxy_http_version" if name == SITE else "plugin_paths"
+                self.write("first", name, original[name])
+                self.edit("first", name, word, f"{line}\n{word}")
+                self.assertRegex(self.run_command("invite", ADDRESSES["second"], "--dry-run"), note)
+
+    def test_invite_prints_the_command_that_installs_the_same_jitsi(self):
+        listed = "installed jicofo=1.0-1\nconfig-files jitsi-meet-tokens=1.0.1-1\ninstalled jitsi-meet=2.0.2-1"
+        run = system.run
+        self.use("first")
+        with patch.object(system, "run", lambda *it: system.Result(True, listed) if "jicofo" in it[3:] else run(*it)):
+            output = self.run_command("invite", ADDRESSES["second"], "--dry-run")
+        self.assertIn("`sudo apt install jicofo=1.0-1 jitsi-meet=2.0.2-1`", output)
+
+
+class Mistake(FollowTest):
+    def test_file_waits_until_its_service_has_loaded_it_on_the_first_machine(self):
+        for name, command in [
+            (JICOFO, "restart jicofo"),
+            (PROSODY, "restart prosody"),
+            (SITE, "reload nginx"),
+            ("etc/turnserver.conf", "restart coturn"),
+            (YAML, "reload roompin-proxy"),
+        ]:
+            self.unloaded = command.split()[1:]
+            comment = "-- new\n" if name == PROSODY else "# new\n"
+            self.write("first", name, comment + (self.use("first") / name).read_text())
+            self.assertIn(f"Run 'sudo systemctl {command}' there", self.sync())
+            self.assertNotIn(comment, self.text(name))
+
+            self.unloaded = []
+            self.assertEqual(self.sync(), "")
+            self.assertIn(comment, self.text(name))
+
+    def test_file_waits_while_the_first_shard_does_not_work(self):
+        working = self.shard
+        for name, report, reason in [
+            (JICOFO, {"meeting_check": {"result": "failed", "fault": "Jicofo is silent"}}, "Jicofo is silent"),
+            (CONFIG_JS, {"meeting_check": {"result": "pending"}}, "no result"),
+            (PROSODY, {"state": "down", "why": "it admits everybody"}, "admits everybody"),
+        ]:
+            good = (self.use("first") / name).read_text()
+            self.write("first", name, f"{good}mistake {{")
+            self.shard = working | report
+            self.assertIn(reason, self.sync())
+            self.assertNotIn("mistake {", self.text(name))
+
+            self.write("first", name, good)
+            self.assertEqual(self.sync(), "")
+
+    def test_accounts_passwords_and_certificates_do_not_wait(self):
+        self.write("first", "etc/nginx/users", "ann")
+        self.edit("first", SITE, "proxy_http_version", "auth_basic_user_file users; proxy_http_version")
+        self.sync()
+
+        self.unloaded = ["jicofo", "nginx"]
+        changes = {BOB: "bob", "etc/nginx/users": "bob", "etc/jitsi/meet/meet.test.crt": "renewed", JICOFO: "{"}
+        for name, text in changes.items():
+            self.write("first", name, text)
+        self.assertIn("restart jicofo", self.sync())
+        self.assertEqual([name for name, text in changes.items() if self.text(name) != text], [JICOFO])
+
+
+class Restore(FollowTest):
+    """Since the backups, Ann has left, Bob has come, and the settings have changed."""
+
+    def setUp(self):
+        super().setUp()
+        for name in ["fullchain.pem", "privkey.pem"]:
+            self.write("first", f"{LIVE}/{name}", name)
+        self.write("first", "etc/letsencrypt/renewal/meet.test.conf", f"fullchain = {self.root}/{LIVE}/fullchain.pem")
+        self.edit("first", SITE, self.relocate("/etc/jitsi/meet/meet.test.crt"), f"/{LIVE}/fullchain.pem")
+        self.edit("first", SITE, self.relocate("/etc/jitsi/meet/meet.test.key"), f"/{LIVE}/privkey.pem")
+        self.write("first", "etc/turnserver.conf", f"static-auth-secret=old\ncert={self.root}/{LIVE}/fullchain.pem\n")
+        self.write("first", LOGO, "Hill School")
+        self.write("first", TERMS, "terms")
+        self.sync()
+        for machine in ADDRESSES:
+            shutil.copytree(self.use(machine), self.root.with_name(f"{machine}.backup"), symlinks=True)
+
+        self.write("first", BOB, "bob")
+        self.write("first", LOGO, "Jitsi")
+        for name in [ANN, TERMS]:
+            (self.root / name).unlink()
+        self.edit("first", SITE, "proxy_http_version", "expires 1h; proxy_http_version")
+        self.edit("first", "etc/turnserver.conf", "=old", "=new")
+        self.assertEqual(self.sync(), "")
+
+    def restore(self, machine):
+        shutil.rmtree(self.use(machine))
+        shutil.copytree(self.root.with_name(f"{machine}.backup"), self.root, symlinks=True)
+        self.services[machine] = service.Service()
+
+    def keep(self, *arguments, status=0):
+        self.use("first")
+        return self.run_command("keep", *arguments, status=status)
+
+    def assert_both_have(self, *, is_new):
+        self.assertEqual((self.machines_with_new_rooms(), self.findings()), (["first", "second"], ""))
+        for machine in ADDRESSES:
+            self.use(machine)
+            found = [self.text(BOB), not self.text(ANN), not self.text(TERMS), self.text(LOGO) == "Jitsi"]
+            found += ["expires 1h" in self.text(SITE), "=new" in self.text("etc/turnserver.conf")]
+            self.assertEqual(list(map(bool, found)), [is_new] * 6, machine)
+
+            self.assertEqual(state.load().options.local.is_copy, machine == "second")
+            paths = re.findall(LIVE, self.text(SITE) + self.text("etc/turnserver.conf"))
+            self.assertEqual(len(paths), 3 if machine == "first" else 0)
+
+    def test_only_the_second_machine_gets_rooms_once_the_first_is_restored(self):
+        self.restore("first")
+        self.assertFalse(self.update("first")["is_current"])
+        self.assertEqual(self.machines_with_new_rooms(), ["second"])
+        self.assertIn("sudo roompin-shard keep shard-2", self.findings())
+        self.assertTrue(self.status["findings"][0]["is_critical"])
+
+    def test_files_of_the_second_machine_are_kept(self):
+        self.restore("first")
+        self.sync()
+        self.assertIn("ann.dat", self.keep("shard-2", "--dry-run"))
+        self.assertEqual(self.machines_with_new_rooms(), ["second"])
+
+        self.keep("shard-2")
+        self.assertEqual(self.text(f"{LIVE}/fullchain.pem"), "fullchain.pem")
+        self.assert_both_have(is_new=True)
+
+        self.restore("second")
+        self.assert_both_have(is_new=True)
+
+        self.restore("first")
+        self.assertEqual(self.machines_with_new_rooms(), ["second"], "the choice applies only once")
+
+    def test_files_of_the_first_machine_are_kept(self):
+        self.restore("first")
+        self.sync()
+        self.keep("shard-1")
+        self.assert_both_have(is_new=False)
+
+        saved = [archive.unpack(path.read_bytes()) for path in self.root.glob("var/backups/roompin-join-*")]
+        self.assertTrue(any(self.root / BOB in entries for entries in saved))
+
+    def test_restored_second_machine_catches_up_by_itself(self):
+        self.restore("second")
+        self.assert_both_have(is_new=True)
+
+    def test_account_that_is_added_or_deleted_on_the_second_machine_waits_for_a_choice(self):
+        for name in ["shard-1", "shard-2"]:
+            self.write("second", ANN, "ann")
+            (self.root / BOB).unlink()
+            self.assertEqual(self.machines_with_new_rooms(), ["first"])
+            self.assertEqual([self.text(ANN), self.text(BOB)], ["ann", None])
+
+            self.keep(name)
+            self.assertEqual(self.machines_with_new_rooms(), ["first", "second"])
+            self.assertEqual([self.text(ANN), self.text(BOB)], [None, "bob"] if name == "shard-1" else ["ann", None])
+
+    def test_deletion_of_all_accounts_waits_for_a_choice(self):
+        self.write("first", ANN, "ann")
+        self.sync()
+        shutil.rmtree(self.use("first") / ACCOUNTS)
+        self.assertEqual(self.machines_with_new_rooms(), ["first"])
+
+        self.keep("shard-1")
+        self.assertEqual((self.sync(), self.text(BOB)), ("", None))
+
+    def test_choice_is_refused_where_it_cannot_work(self):
+        self.assertIn("on the first of two machines", self.run_command("keep", "shard-2", status=1))
+        self.assertIn("one of their shards", self.keep("shard-3", status=1))
+        self.assertIn("asks you to choose", self.keep("shard-2", status=1))
+
+        self.restore("first")
+        self.sync()
+        self.version = "0"
+        self.assertIn("0 on shard-1. Upgrade the older one", self.keep("shard-2", status=1))
+        self.assertIsNone(self.text(BOB))
+
+    def test_machine_that_joins_keeps_the_certificate_that_it_renews(self):
+        self.run_command("setup", "--alone")
+        self.run_command("invite", ADDRESSES["first"], "--output", self.invitation)
+        self.use("first")
+        for command in [["setup", "--alone"], ["undo"], ["join", self.invitation]]:
+            self.run_command(*command)
+        self.assertIn(f"{LIVE}/fullchain.pem", self.text(SITE))

@@ -38,8 +38,16 @@ class Dependencies(ShardTest):
 
     def test_stopped_renewal_is_reported(self):
         step = SimpleNamespace(plan=renewal.report_missing)
-        for name, note in [("meet.test.conf.disabled", "Neither certbot nor"), ("meet.test.conf", "^$")]:
-            self.write(f"letsencrypt/renewal/{name}", "authenticator = webroot")
+        self.replace(SITE, " /etc/", f" {self.etc}/")
+        self.issue_certificate()
+
+        hook = f"renew_hook = cp $RENEWED_LINEAGE/* {self.etc}/jitsi/meet"
+        for name, text, note in [
+            ("meet.test.conf.disabled", hook, "Neither certbot nor"),
+            ("meet.test.conf", "fullchain = /etc/letsencrypt/live/meet.test/fullchain.pem", "Neither certbot nor"),
+            ("meet.test.conf", hook, "^$"),
+        ]:
+            self.write(f"letsencrypt/renewal/{name}", text)
             self.plan(step)
             self.assertRegex(self.notes, note)
 

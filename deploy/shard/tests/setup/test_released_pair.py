@@ -37,9 +37,13 @@ class PairTest(unittest.TestCase):
         self.address = self.version = ""
 
         self.commands = []
+        # What the first machine's proxy reports about its own shard.
+        self.shard = {"name": "shard-1", "state": "ready", "meeting_check": {"result": "passed"}}
 
         def run(program, *arguments):
             self.commands.append((program, *arguments))
+            if arguments == ("ctl", "--json", "shards"):
+                return system.Result(True, json.dumps({"shards": [self.shard]}))
             return system.Result(True, f"installed {self.version}" if program == "dpkg-query" else "")
 
         for owner, name, value in [

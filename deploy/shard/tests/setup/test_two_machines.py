@@ -109,7 +109,7 @@ class Copy(MachineTest):
         return site_files.for_peer(self.shard(), "shard-2", [])
 
     def changes(self, received, **options):
-        changes = site_files.changes(self.shard(**options), received)
+        changes = site_files.changes(self.shard(local=replace(PAIRED, is_copy=True), **options), received)
         return {str(change.path.relative_to(self.etc)): change.after for change in changes}
 
     def test_inherited_access_rules_are_copied_but_no_other_site_or_edit(self):

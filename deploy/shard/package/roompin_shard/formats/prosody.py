@@ -1,6 +1,8 @@
 """Reads Prosody's configuration with the files that it includes."""
 
 import glob
+import os
+import re
 from dataclasses import dataclass
 from itertools import pairwise
 from pathlib import Path
@@ -16,6 +18,9 @@ MODULE_DIRECTORIES = (
     Path("/usr/lib/prosody/modules"),
     Path("/var/lib/prosody/custom_plugins"),
 )
+# The options that name files of which each machine has its own.
+_OWN_FILES = ("key", "certificate", "cafile", "database", "pidfile", "roompin_key_file")
+_LOG = re.compile(r"\blog\b|\.err$")
 
 
 @dataclass(frozen=True)
@@ -56,6 +61,15 @@ def load(workspace: Workspace, main: Path) -> list[Source]:
 def settings(sources: list[Source], name: str) -> list[Setting]:
     """Returns each assignment of an option, in any section."""
     return [Setting(source, value) for source in sources for value in tokens.assignments(tokens.lua(source.text), name)]
+
+
+def named_files(sources: list[Source]) -> list[Path]:
+    """Returns the files that options name, such as a key for tokens, and the targets of those that are links."""
+    code = [token for source in sources for token in tokens.lua(source.text) if token.text != "="]
+    names = [it.value for option, it in pairwise(code) if option.text.isidentifier() and option.text not in _OWN_FILES]
+
+    paths = [Path(it) for it in names if it.startswith("/") and os.path.isfile(it) and not _LOG.search(it)]
+    return [it for path in paths for it in (path, path.resolve())]
 
 
 def module_directories(sources: list[Source]) -> list[Path]:

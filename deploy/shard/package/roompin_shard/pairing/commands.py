@@ -7,7 +7,7 @@ from contextlib import nullcontext
 from dataclasses import replace
 from pathlib import Path
 
-from .. import commands, files, network, services, system
+from .. import commands, network, services, system
 from ..commands import Mode, Outcome
 from ..files import Change, File
 from ..options import LocalProxy
@@ -44,12 +44,13 @@ def invite(state: State, address: str, output: Path, mode: Mode) -> None:
     state.options.use_local_proxy(local)
 
     shard = Shard(state.options)
-    offer, entries = describe_site(shard, local, dry_run=mode.dry_run)
-    _refuse(offer.differences)
+    offer, entries = describe_site(shard, state, local, dry_run=mode.dry_run)
+    refuse(offer.differences)
 
     if is_new or not state.pair_key:
         state.pair_key = base64.urlsafe_b64encode(os.urandom(32)).decode()
     offer = replace(offer, key=state.pair_key)
+    state.received = history.digests(entries)
 
     # The operator copies the file as the user who has run sudo.
     file = replace(offer.pack(entries), uid=int(os.environ.get("SUDO_UID", "0")))
@@ -69,30 +70,29 @@ def invite(state: State, address: str, output: Path, mode: Mode) -> None:
     )
 
 
-def describe_site(shard: Shard, local: LocalProxy, *, dry_run: bool = False) -> tuple[Invitation, Entries]:
-    """Returns what the second machine needs, and records it as a version of the site."""
-    path = site_files.PROSODY_DATA / "roompin-versions.json"
-    known = History.load(path)
-    packaged = own_files.packaged(shard)
-    replaced = [path for path in map(Path, known.replaced) if path in packaged]
+def describe_site(
+    shard: Shard, state: State, local: LocalProxy, *, dry_run: bool = False, is_choice: bool = False
+) -> tuple[Invitation, Entries]:
+    """Returns what the other machine needs, and records it as a version of the site."""
+    # A package's file that has once differed is still sent, so that its restoration arrives too.
+    replaced = list(own_files.packaged(shard).keys() & map(Path, state.received))
     entries = site_files.for_peer(shard, local.peer_name, replaced)
     invitation.require_finished_upgrades()
 
-    known.record(entries)
-    known.replaced = sorted(map(str, entries.keys() & packaged.keys()))
-    if not dry_run and known != History.load(path):
-        files.write(path, known.to_file())
+    known = History.load()
+    known.record(entries, is_choice=is_choice)
+    if not dry_run:
+        known.save()
     return Invitation.of(shard, local, known.versions, entries), entries
 
 
 def join(state: State, content: bytes, mode: Mode) -> None:
     offer, received = Invitation.unpack(content)
     before = Shard(replace(state.options, domain=offer.domain))
-    _refuse([*offer.obstacles(before), *site_files.misplaced(before, received)])
+    refuse([*offer.obstacles(before), *site_files.misplaced(before, received)])
 
-    # Other files that only this machine has, such as recordings, are reported later.
-    copies = site_files.changes(before, received)
-    copies = [it for it in copies if it.after or it.path.is_relative_to(before.etc) or site_files.is_account(it.path)]
+    received = site_files.with_own_certificate(before, received)
+    copies = replacements(before, state, received)
     if mode.dry_run:
         commands.finish(Outcome(copies, ["The edits of `setup` follow."], {}), mode)
         return
@@ -101,10 +101,23 @@ def join(state: State, content: bytes, mode: Mode) -> None:
     mode = replace(mode, restart=mode.restart or state.options.local is None)
     state.options = offer.options(state.options.public_host)
     state.pair_key, state.version, state.received = offer.key, offer.versions[-1], history.digests(received)
-    commands.finish(install(state, _backup(copies) + copies, mode, is_unattended=False), mode)
+    commands.finish(install(state, backup(copies) + copies, mode), mode)
 
 
-def install(state: State, copies: list[Change], mode: Mode, *, is_unattended: bool) -> Outcome:
+def replacements(shard: Shard, state: State, received: Entries) -> list[Change]:
+    """Other files that only this machine has, such as recordings, are reported later."""
+    changes = site_files.changes(shard, received)
+    own = [it for it in own_only(shard, state, changes) if not it.path.is_relative_to(shard.etc)]
+    return [it for it in changes if it not in own or site_files.is_account(it.path)]
+
+
+def own_only(shard: Shard, state: State, changes: list[Change]) -> list[Change]:
+    """Returns the deletions of files that the machines have never shared, or that belong to a package."""
+    packaged = own_files.packaged(shard)
+    return [it for it in changes if not it.after and (str(it.path) not in state.received or it.path in packaged)]
+
+
+def install(state: State, copies: list[Change], mode: Mode, *, is_unattended: bool = False) -> Outcome:
     """Writes the other machine's files and repeats the edits of `setup`, or changes nothing."""
     state.changed_at |= commands.changed_now(copies)
     shard = Shard(state.options)
@@ -129,12 +142,12 @@ def install(state: State, copies: list[Change], mode: Mode, *, is_unattended: bo
     return outcomes[0]
 
 
-def _refuse(obstacles: list[str]) -> None:
+def refuse(obstacles: list[str]) -> None:
     if obstacles:
         raise Refusal({obstacle: [] for obstacle in obstacles})
 
 
-def _backup(changes: list[Change]) -> list[Change]:
+def backup(changes: list[Change]) -> list[Change]:
     replaced = {change.path: change.before for change in changes if change.before}
     path = link.BACKUPS / f"roompin-join-{time.time_ns()}.tgz"
     return [Change(path, None, archive.pack(replaced), is_secret=True)] if replaced else []

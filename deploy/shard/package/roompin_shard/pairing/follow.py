@@ -5,7 +5,7 @@ from collections.abc import Iterator
 from dataclasses import dataclass, replace
 from pathlib import Path
 
-from .. import commands, options, services
+from .. import commands, options, report, services
 from ..commands import Mode
 from ..files import Change, File
 from ..problem import Problem, Refusal
@@ -14,7 +14,7 @@ from ..state import State
 from ..steps import link
 from . import archive, history, own_files, site_files
 from .archive import Entries
-from .commands import install
+from .commands import backup, install, own_only
 from .invitation import Invitation
 
 REPEAT = "repeat 'roompin-shard invite' on the first machine and 'roompin-shard join' on the second"
@@ -27,6 +27,8 @@ RETRY_DELAY = 300
 class Finding:
     cause: str
     cure: str
+    # Whether the accounts may differ. Only one machine then gets new rooms.
+    is_critical: bool = False
 
 
 @dataclass
@@ -44,46 +46,56 @@ def follow(state: State, offer: Invitation, received: Entries, rejection: Reject
     if misplaced := site_files.misplaced(shard, received):
         raise Problem(*misplaced)
 
+    received = site_files.with_own_certificate(shard, received)
     changes = site_files.changes(shard, received)
     yield from _compare_uncopied(shard, offer)
 
-    if options.FOLLOW in offer.skipped + state.options.skipped:
+    choose = (
+        f"Only one machine gets new rooms until you choose whose accounts and settings to keep. On the first machine, "
+        f"run 'sudo roompin-shard keep {offer.sender_name}' or 'sudo roompin-shard keep {offer.name}'."
+    )
+    is_overridden = history.is_overridden(state.version, offer.versions)
+    if options.FOLLOW in offer.skipped + state.options.skipped and not is_overridden:
         yield from _differences(changes, "Copying is turned off, so make the same change on both machines.")
         return
-    if changes and (doubt := _doubt(state, offer, changes)):
-        cure = (
-            f"Old passwords and deleted accounts can work in some rooms meanwhile. If the first machine is right, "
-            f"{REPEAT}. Otherwise, see docs/second-server.md#losing-a-machine."
-        )
-        yield Finding(f"it does not follow the first machine, {doubt}: {_names(changes)}", cure)
+    if changes and not is_overridden and (doubt := _doubt(state, offer, changes)):
+        yield Finding(f"it does not follow the first machine, {doubt}: {_names(changes)}", choose, is_critical=True)
         return
 
-    # Only what the first machine has sent is deleted, and a package's file never is.
-    packaged = own_files.packaged(shard)
-    own = [it for it in changes if not it.after and (str(it.path) not in state.received or it.path in packaged)]
+    # An account that was added or deleted here stays so until the operator decides.
+    accounts = [it for it in changes if site_files.is_account(it.path)]
+    settings = [it for it in changes if it not in accounts]
+    deleted = [it for it in accounts if not it.before and str(it.path) in state.received]
+    if disputed := [] if is_overridden else deleted + own_only(shard, state, accounts):
+        yield Finding(f"accounts were added or deleted only there: {_names(disputed)}", choose, is_critical=True)
+
+    own = own_only(shard, state, settings)
     yield from _differences(own, "Make the same change on the first machine, or undo it on the second.")
 
-    foreign = [it for it in changes if it not in own and not _may_write(shard, state, it.path)]
+    foreign = [it for it in settings if it not in own and not _may_write(shard, state, it.path)]
     yield from _differences(foreign, f"To copy a file outside the site's directories, {REPEAT}.")
 
     # A configuration that has to wait must not hold up the accounts.
-    accounts = [it for it in changes if site_files.is_account(it.path) and it not in own]
-    settings = [it for it in changes if it not in accounts + own + foreign]
-    updated = _after(state, offer, received, waiting=own + foreign + settings)
-    commands.commit_with_state(updated, _save_edits(shard, state, accounts) + accounts, lambda: None)
+    accounts = [it for it in accounts if it not in disputed]
+    saved = backup(changes) if is_overridden else _save_edits(shard, state, accounts)
+    updated = _after(state, offer, received, waiting=disputed + settings)
+    commands.commit_with_state(updated, saved + accounts, lambda: None)
+    _log(saved + accounts)
 
-    if obstacles := [*offer.differences, *offer.obstacles(shard)]:
+    settings = [it for it in settings if it not in own + foreign]
+    if obstacles := [*(offer.differences if settings else []), *offer.obstacles(shard)]:
         yield from (Finding("it receives only the accounts of the first machine", it) for it in obstacles)
-        return
+        settings = [it for it in settings if it.path in site_files.credentials(shard)]
 
-    updated = _after(state, offer, received, waiting=own + foreign)
-    updated.options = offer.options(state.options.public_host)
+    updated = _after(state, offer, received, waiting=[it for it in changes if it not in accounts + settings])
+    if not offer.differences and not obstacles:
+        updated.options = offer.options(state.options.public_host)
     if not settings and updated.options == state.options:
         return
 
     if settings != rejection.changes or time.monotonic() > rejection.expires:
         try:
-            install(updated, _save_edits(shard, state, settings) + settings, Mode(), is_unattended=True)
+            _log(install(updated, _save_edits(shard, state, settings) + settings, Mode(), is_unattended=True).changes)
             return
         except (Problem, Refusal) as error:
             rejection.changes = settings
@@ -98,7 +110,7 @@ def pending_work(changed_at: dict[str, float]) -> Iterator[Finding]:
     """Yields what the operator still has to do after earlier changes."""
     if units := services.outdated(changed_at):
         command = " && ".join(f"sudo {' '.join(it)}" for it in services.restart_commands(units))
-        cure = f"Run '{command}' there, and on the first machine if you have not. That silences meetings for a moment."
+        cure = f"Run '{command}' there. That silences meetings for a moment."
         yield Finding(f"a change waits for a restart of {', '.join(units)}", cure)
 
     if saved := sorted(link.BACKUPS.glob(_SAVED_EDITS.format("*"))):
@@ -111,7 +123,7 @@ def _doubt(state: State, offer: Invitation, changes: list[Change]) -> str:
     """Returns the reason why the first machine may have lost data, if there is one."""
     if not state.version:
         return "because these files differed before copying began"
-    if state.version not in offer.versions:
+    if history.is_lost(state.version, offer.versions):
         return "which has returned to an earlier state"
 
     deleted = [it.path for it in changes if not it.after and site_files.is_account(it.path)]
@@ -119,6 +131,11 @@ def _doubt(state: State, offer: Invitation, changes: list[Change]) -> str:
         if 1 < len(list(directory.glob("*.dat"))) == sum(path.parent == directory for path in deleted):
             return "which has lost all accounts of a domain"
     return ""
+
+
+def _log(changes: list[Change]) -> None:
+    for change in changes:
+        print(report.summary(change))
 
 
 def _may_write(shard: Shard, state: State, path: Path) -> bool:
@@ -155,13 +172,15 @@ def _save_edits(shard: Shard, state: State, changes: list[Change]) -> list[Chang
 def _compare_uncopied(shard: Shard, offer: Invitation) -> Iterator[Finding]:
     ours = site_files.uncopied(shard)
     if paths := sorted({path for path, _ in ours.items() ^ offer.uncopied.items()}):
-        cure = "They are too large, or outside the site's directories. Copy them yourself, or move them."
+        cure = f"They are too large, or outside the site's directories. {site_files.COPY_YOURSELF}"
         yield Finding(f"these files differ from the first machine's, and are not copied: {_list(paths)}", cure)
 
 
 def _differences(changes: list[Change], cure: str) -> Iterator[Finding]:
     if changes:
-        yield Finding(f"these files differ from the first machine's: {_names(changes)}", cure)
+        # Two hashes of one password differ too.
+        is_critical = any(site_files.is_account(it.path) and not (it.before and it.after) for it in changes)
+        yield Finding(f"these files differ from the first machine's: {_names(changes)}", cure, is_critical)
 
 
 def _names(changes: list[Change]) -> str:

@@ -1,22 +1,25 @@
 """The versions that the first machine's site has had.
 
 The second machine accepts only a successor of its own version. The file lies beside the accounts, so that an old backup
-or an empty disk takes it back together with them.
+or an empty disk takes it back together with them. A version ends with the time of the last `keep`. The second
+also accepts any version with a later time.
 """
 
 import hashlib
 import json
 import re
+import time
 from contextlib import suppress
 from dataclasses import asdict, dataclass, field
-from pathlib import Path
 
 from .. import files
 from ..files import Entry, File
+from . import site_files
 from .archive import Entries
 
 MAX_VERSIONS = 10_000
 
+_FILE = "roompin-versions.json"
 _SCRIPT = re.compile(r"^// BEGIN roompin-shard.*?^// END roompin-shard[^\n]*\n?", re.DOTALL | re.MULTILINE)
 
 
@@ -25,25 +28,40 @@ class History:
     versions: list[str] = field(default_factory=list)
     # The digest of the latest version's files.
     content: str = ""
-    # The packages' files that have ever differed. They are still sent, so that their restoration arrives too.
-    replaced: list[str] = field(default_factory=list)
 
     @staticmethod
-    def load(path: Path) -> "History":
-        file = files.read(path)
-        with suppress(TypeError, ValueError):
-            return History(**json.loads(file.text if isinstance(file, File) else ""))
+    def load() -> "History":
+        with suppress(KeyError, TypeError, ValueError):
+            stored = json.loads(files.read_text(site_files.PROSODY_DATA / _FILE))
+            return History(stored["versions"], stored["content"])
         return History()
 
-    def record(self, entries: Entries) -> None:
-        """Adds a version if the files have changed."""
+    def record(self, entries: Entries, *, is_choice: bool) -> None:
+        """Adds a version if the files have changed, or if the operator has chosen them."""
         content = _hash(str(sorted((str(path), _hash(_describe(entry))) for path, entry in entries.items())))
-        if content != self.content:
-            self.versions = [*self.versions[-MAX_VERSIONS:], _hash(str(self.versions[-1:]) + content)]
+        if content != self.content or is_choice:
+            last = "".join(self.versions[-1:])
+            chosen_at = time.time_ns() if is_choice else _chosen_at(last)
+            self.versions = [*self.versions[-MAX_VERSIONS:], f"{_hash(last + content)}@{chosen_at}"]
             self.content = content
 
-    def to_file(self) -> File:
-        return File(json.dumps(asdict(self)), 0o600)
+    def save(self) -> None:
+        if self != History.load():
+            files.write(site_files.PROSODY_DATA / _FILE, File(json.dumps(asdict(self)), 0o600))
+
+
+def is_overridden(version: str, versions: list[str]) -> bool:
+    """Returns whether the operator has chosen the first machine's files since the second received `version`."""
+    return _chosen_at("".join(versions[-1:])) > _chosen_at(version)
+
+
+def is_lost(version: str, versions: list[str]) -> bool:
+    """Returns whether the first machine has returned to a time before the second's `version`."""
+    return version not in ("", *versions) and not is_overridden(version, versions)
+
+
+def _chosen_at(version: str) -> int:
+    return int(version.partition("@")[2] or 0)
 
 
 def digests(entries: Entries) -> dict[str, str]:

@@ -20,6 +20,7 @@ _MANIFEST = Path("/invitation.json")
 # Pages load their files from both shards, and config.js contains the script of roompin-shard.
 _SAME_VERSION = ("jitsi-meet-web", "roompin-shard")
 _PACKAGES = (*_SAME_VERSION, "roompin", "coturn", "jitsi-meet-tokens", "lua-cyrussasl", "lua-ldap", "sasl2-bin")
+_JITSI_PACKAGES = ("jitsi-meet*", "jicofo", "jitsi-videobridge2")
 # Those of Prosody, Jicofo and the bridge.
 _JITSI_PORTS = ("5280", "8888", "9090")
 _COPIED_LOGINS = ("anonymous", "jitsi-anonymous", "token", "internal_hashed", "internal_plain")
@@ -107,7 +108,7 @@ class Invitation:
             if not ours:
                 yield f"The other machine has the package {name}. Install it here too."
             elif name in _SAME_VERSION and ours != theirs:
-                yield f"{name} is {theirs} on the first machine, and {ours} on the second. Upgrade the older one."
+                yield f"{name} is {theirs} on {self.sender_name}, and {ours} on {self.name}. Upgrade the older one."
 
         for path in self.modules:
             if not Path(path).exists():
@@ -139,13 +140,20 @@ def sender_obstacles(shard: Shard, own_address: str) -> Iterator[str]:
 
 def sender_notes(shard: Shard, offer: Invitation) -> Iterator[str]:
     """Yields what the operator has to set up on the other machine."""
+    line = "--showformat=${db:Status-Status} ${Package}=${Version}\n"
+    listed = system.run("dpkg-query", "--show", line, *_JITSI_PACKAGES).output
+    if releases := " ".join(re.findall(r"^installed (\S+=\S+)$", listed, re.MULTILINE)):
+        yield f"To give the other machine this release of Jitsi, run `sudo apt install {releases}` there."
+
     if offer.uncopied:
         directories = ", ".join(sorted({str(Path(path).parent) for path in offer.uncopied})[:10])
-        yield f"Files in {directories} are not copied. Copy them yourself, or move them below {site_files.WEB_ROOT}."
+        yield f"Files in {directories} are not copied. {site_files.COPY_YOURSELF}"
 
     logins = [it for it in prosody.settings(shard.prosody, "authentication") if it.value.string not in _COPIED_LOGINS]
-    databases = [it for it in prosody.settings(shard.prosody, "storage") if it.value.string == "sql"]
-    for setting in logins + databases:
+    stores = [it for name in ("storage", "default_storage") for it in prosody.settings(shard.prosody, name)]
+    databases = [it for it in stores if (it.value.field("accounts") or it.value).string == "sql"]
+    paths = prosody.settings(shard.prosody, "data_path")
+    for setting in logins + databases + [it for it in paths if Path(it.value.first.value) != site_files.PROSODY_DATA]:
         yield f"{setting.where}: these accounts are not copied. Give the other machine access to them."
 
     if "allowed-peer-ip" in turn.coturn_settings(shard):

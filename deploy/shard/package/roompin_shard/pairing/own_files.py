@@ -2,6 +2,7 @@
 
 import hashlib
 import os
+import re
 from collections.abc import Iterator
 from functools import lru_cache
 from itertools import islice
@@ -9,6 +10,7 @@ from pathlib import Path
 
 from .. import files
 from ..formats import prosody
+from ..formats.nginx import Directive
 from ..shard import Shard
 
 DPKG_INFO = Path("/var/lib/dpkg/info")
@@ -16,6 +18,8 @@ DPKG_INFO = Path("/var/lib/dpkg/info")
 MAX_FILES_PER_DIRECTORY = 20_000
 # A larger file is compared only by its size.
 MAX_FILE_BYTES = 64 << 20
+
+_PREFIX = re.compile(r"(?:= |\^~ |~ \^)?/([\w-]+(?:/[\w-]+)*)")
 
 
 def find(shard: Shard) -> dict[Path, str]:
@@ -56,9 +60,17 @@ def is_temporary(path: Path) -> bool:
 
 
 def _directories(shard: Shard) -> tuple[Path, ...]:
-    named = [it.value for server in shard.servers for it in server.walk() if it.name in ("root", "alias")]
-    paths = [Path(value.partition("$")[0]) for value in named] + prosody.module_directories(shard.prosody)
+    paths = [path for server in shard.servers for it in server.walk() for path in _served(it)]
+    paths += prosody.module_directories(shard.prosody) + prosody.named_files(shard.prosody)
     return tuple(sorted({path for path in paths if path.is_absolute() and len(path.parts) > 2}))
+
+
+def _served(directive: Directive) -> list[Path]:
+    top = Path(directive.value.partition("$")[0])
+    # Unlike `alias`, `root` is followed by the path of its location.
+    if directive.name == "root" and directive.parent and (prefix := _PREFIX.match(directive.parent.value)):
+        return list(top.glob(f"{prefix[1]}*"))
+    return [top] if directive.name in ("root", "alias") else []
 
 
 def _walk(top: Path) -> Iterator[Path]:

@@ -1,7 +1,8 @@
-"""The service that keeps the second machine equal to the first.
+"""The service that keeps the second machine equal to the first, and the command that ends a conflict between them.
 
 The first machine publishes an encrypted invitation whenever its site changes, and the second fetches it. Each also
-publishes its findings for the proxies. nginx serves both files on the shard's port.
+publishes its findings for the proxies. nginx serves both files on the shard's port. While they are in conflict, the
+second publishes its site too, for `keep`.
 """
 
 import json
@@ -13,14 +14,17 @@ from pathlib import Path
 
 from cryptography.fernet import Fernet, InvalidToken
 
-from .. import files, network, report, state
+from .. import commands, files, lost_edits, network, report, state
+from ..commands import Mode, Outcome
 from ..files import File
-from ..options import LocalProxy
+from ..options import LocalProxy, Options
 from ..problem import Problem, Refusal
 from ..proxy_config import ProxyConfig
 from ..shard import Shard
 from ..state import State
-from .commands import describe_site
+from . import history, site_files, trial
+from .archive import Entries
+from .commands import backup, describe_site, install, refuse, replacements
 from .follow import REPEAT, Finding, Rejection, follow, pending_work
 from .invitation import Invitation
 
@@ -32,7 +36,7 @@ RETRY_INTERVAL = 3
 # Without news from the first machine for this long, the second may have outdated accounts.
 MAX_SILENCE = 60
 
-_WITHOUT_KEY = Finding("it lacks the key with which to follow the first machine", f"Once, {REPEAT}.")
+_WITHOUT_KEY = Finding("it lacks the key with which to follow the first machine", f"Once, {REPEAT}.", True)
 _UNREACHABLE = Finding(
     "it gets nothing from the first machine, so its accounts may be outdated",
     "Check that machine, its firewall and its service roompin-follow. If it is lost for good, see "
@@ -41,16 +45,50 @@ _UNREACHABLE = Finding(
 
 
 def run() -> None:
-    """Returns once the machine has no other."""
+    """Returns once the machine has no proxy."""
     service = Service()
     while True:
         with state.lock(math.inf):
             stored = state.load()
-            if not stored.options.local or not stored.options.peer:
+            if not stored.options.local:
                 return
             is_current = service.update(stored, stored.options.local)
 
         time.sleep(INTERVAL if is_current else RETRY_INTERVAL)
+
+
+def keep(stored: State, name: str, mode: Mode) -> None:
+    """The first machine takes the second's files if those are chosen. The second then follows it again."""
+    local, shard = stored.options.local, Shard(stored.options)
+    if not local or local.is_copy or name not in (stored.options.name, local.peer_name):
+        raise Problem("Run this command on the first of two machines, with the name of one of their shards.")
+
+    outcome = Outcome([], [], {})
+    if name == local.peer_name:
+        if not (opened := _decrypt(_fetch(shard, "site").body, stored.pair_key)):
+            raise Problem(f"{name} offers its files only while `roompin-proxy ctl status` asks you to choose.")
+
+        offer, received = opened
+        refuse([*offer.obstacles(Shard(Options())), *site_files.misplaced(shard, received)])
+        copies = replacements(shard, stored, site_files.with_own_certificate(shard, received))
+        stored.options.load_balancers = offer.options().load_balancers
+        outcome = Outcome(copies, [], {}) if mode.dry_run else install(stored, backup(copies) + copies, mode)
+
+    describe_site(Shard(stored.options), stored, local, dry_run=mode.dry_run, is_choice=True)
+    outcome.notes.append(f"Both machines get the accounts and settings of {name}. Replaced files go to /var/backups.")
+    commands.finish(outcome, mode)
+
+
+def _fetch(shard: Shard, name: str, entity_tag: str = "") -> network.Response:
+    """Requests a file that the other machine publishes."""
+    port = ProxyConfig(shard).ports.shard
+    return network.get(shard.options.peer, port, shard.options.domain, f"/roompin-shard/{name}", entity_tag)
+
+
+def _decrypt(token: bytes, key: str) -> tuple[Invitation, Entries] | None:
+    with suppress(InvalidToken):
+        return Invitation.unpack(Fernet(key).decrypt(token)) if key else None
+    return None
 
 
 @dataclass
@@ -59,6 +97,9 @@ class Service:
     published: Invitation | None = None
     # The entity tag and the content of the file that was fetched last.
     fetched: tuple[str, bytes] = ("", b"")
+    # The second machine's version, and whether the first has lost it. Only the second gets new rooms then.
+    version: str = ""
+    is_lost: bool = False
     followed_at: float = -math.inf
     rejection: Rejection = field(default_factory=Rejection)
     findings: list[Finding] = field(default_factory=list)
@@ -66,60 +107,73 @@ class Service:
     def update(self, stored: State, local: LocalProxy) -> bool:
         """Publishes or follows once. Returns whether this machine has the current accounts."""
         try:
-            findings = self._follow(stored) if local.is_copy else self._publish(stored, local)
+            shard = Shard(stored.options)
+            findings = self._follow(shard, stored, local) if local.is_copy else self._lead(shard, stored, local)
         except (Problem, Refusal, OSError, files.RollbackFailed) as error:
             task = "follow the first machine" if local.is_copy else "send its changes to the second machine"
             reason = str(error) if isinstance(error, OSError) else " ".join(error.args)
             findings = [Finding(f"it cannot {task}", reason)]
-
-            self.published = None
-            files.write(PUBLISHED / "site", None)
+            self._withdraw()
 
         for finding in (it for it in findings if it not in self.findings):
             print(report.with_links(f"{finding.cause}. {finding.cure}"))
         self.findings = findings
 
-        is_current = not local.is_copy or self._has_followed()
-        status = {"is_current": is_current, "findings": [asdict(finding) for finding in findings]}
+        is_equal = self._has_followed() and not any(finding.is_critical for finding in findings)
+        is_current = (self.is_lost or is_equal) if local.is_copy else not self.is_lost
+        status = {"is_current": is_current, "version": self.version, "findings": [asdict(it) for it in findings]}
+        status |= {"is_alone": not local.peer, "lost_edits": lost_edits.find()}
         files.write(PUBLISHED / "status", File(json.dumps(status)))
         return is_current
 
     def _has_followed(self) -> bool:
         return time.monotonic() - self.followed_at < MAX_SILENCE
 
-    def _publish(self, stored: State, local: LocalProxy) -> list[Finding]:
-        if not stored.pair_key:
+    def _lead(self, shard: Shard, stored: State, local: LocalProxy) -> list[Finding]:
+        if not stored.pair_key or not local.peer:
+            self.version, self.is_lost = "", False
+            self._withdraw()
             return []
 
-        offer, entries = describe_site(Shard(stored.options), local)
-        offer = replace(offer, key=stored.pair_key)
-        if offer != self.published:
-            content = offer.pack(entries).text.encode(errors="surrogateescape")
-            files.write(PUBLISHED / "site", File(Fernet(stored.pair_key).encrypt(content).decode()))
-            self.published = offer
+        with suppress(ValueError):
+            self.version = json.loads(_fetch(shard, "status").body).get("version", "")
+        self.is_lost = history.is_lost(self.version, history.History.load().versions)
+
+        offer, entries = describe_site(shard, stored, local)
+        differences = offer.differences + trial.obstacles(shard, stored, entries)
+        self._publish(stored.pair_key, replace(offer, differences=differences), entries)
         return []
 
-    def _follow(self, stored: State) -> list[Finding]:
-        if stored.pair_key and not self._fetch(stored):
+    def _publish(self, key: str, offer: Invitation, entries: Entries) -> None:
+        offer = replace(offer, key=key)
+        if offer != self.published:
+            content = offer.pack(entries).text.encode(errors="surrogateescape")
+            files.write(PUBLISHED / "site", File(Fernet(key).encrypt(content).decode()))
+            self.published = offer
+
+    def _withdraw(self) -> None:
+        self.published = None
+        files.write(PUBLISHED / "site", None)
+
+    def _follow(self, shard: Shard, stored: State, local: LocalProxy) -> list[Finding]:
+        response = _fetch(shard, "site", self.fetched[0])
+        if response.status == 200 and "ETag" in response.headers:
+            self.fetched = (response.headers["ETag"], response.body)
+        elif response.status != 304 and stored.pair_key:
             # A restart or an upgrade of the first machine is no problem yet.
             return self.findings if self._has_followed() else [_UNREACHABLE]
 
-        findings = [_WITHOUT_KEY]
-        if stored.pair_key:
-            with suppress(InvalidToken):
-                offer, received = Invitation.unpack(Fernet(stored.pair_key).decrypt(self.fetched[1]))
-                findings = list(follow(stored, offer, received, self.rejection))
+        if not (opened := _decrypt(self.fetched[1], stored.pair_key)):
+            self.version, self.is_lost = "", False
+            return [_WITHOUT_KEY]
 
-        # Without the right key, nothing shows which machine is behind, so both keep getting rooms.
-        self.followed_at = time.monotonic()
-        return findings + list(pending_work(state.load().changed_at))
+        findings = list(follow(stored, *opened, self.rejection))
+        stored = state.load()
+        self.followed_at, self.version = time.monotonic(), stored.version
+        self.is_lost = history.is_lost(stored.version, opened[0].versions)
 
-    def _fetch(self, stored: State) -> bool:
-        """Returns whether `fetched` is now what the first machine publishes."""
-        port = ProxyConfig(Shard(stored.options)).ports.shard
-        response = network.get(stored.options.peer, port, stored.options.domain, "/roompin-shard/site", self.fetched[0])
-
-        if response.status == 200 and "ETag" in response.headers:
-            self.fetched = (response.headers["ETag"], response.body)
-            return True
-        return response.status == 304
+        if any(finding.is_critical for finding in findings):
+            self._publish(stored.pair_key, *describe_site(Shard(stored.options), stored, local, dry_run=True))
+        else:
+            self._withdraw()
+        return findings + list(pending_work(stored.changed_at))

@@ -4,7 +4,7 @@ import os
 import re
 from collections.abc import Iterator
 from dataclasses import replace
-from itertools import accumulate
+from itertools import accumulate, cycle
 from pathlib import Path
 
 from .. import files, marks, proxy_config, services, system, x509
@@ -12,7 +12,7 @@ from ..files import Change, File, Link
 from ..formats import prosody
 from ..proxy_config import ProxyConfig
 from ..shard import Shard
-from ..steps import turn
+from ..steps import renewal, turn
 from ..workspace import Source
 from . import own_files
 from .archive import Entries
@@ -20,8 +20,10 @@ from .archive import Entries
 PROSODY_DATA = Path("/var/lib/prosody")
 WEB_ROOT = Path("/usr/share/jitsi-meet")
 MAX_OWN_BYTES = 100 << 20
+COPY_YOURSELF = f"Copy them yourself, or move them below {WEB_ROOT} if they are public, and otherwise /etc/prosody."
 
 _COTURN_ADDRESS = re.compile(r"^[ \t]*(?:external-ip|listening-ip|relay-ip|\w+-device)\b.*\n?", re.MULTILINE)
+_CERTIFICATE_SETTINGS = ("ssl_certificate", "ssl_certificate_key")
 # The service that reads the files below each path in /etc.
 _SERVICES = {
     "nginx": services.NGINX,
@@ -29,6 +31,7 @@ _SERVICES = {
     "jitsi/jicofo": services.JICOFO,
     "turnserver.conf": services.COTURN,
     "coturn/certs": "",
+    "jitsi/file-sharing-service": services.PROSODY,
     "roompin": services.PROXY,
 }
 # `certbot --nginx` adds the last two to a site.
@@ -42,13 +45,21 @@ def read(shard: Shard) -> Entries:
     paths = [path for source in sources for path in (source.path, *source.names)]
     paths += [*shard.config_scripts, *etc.glob("jitsi/meet/**/*"), *etc.glob("jitsi/jicofo/*"), *_accounts()]
     paths += [path for path in etc.glob("roompin/*") if path.name != "shard.key"]
-
-    for block in [shard.http, *(block for server in shard.domain_servers for block in server.walk())]:
-        for name in ("auth_basic_user_file", "ssl_dhparam"):
-            paths += [etc / "nginx" / directive.value for directive in block.all(name)]
+    paths += [*_password_files(shard), *(it for it in prosody.named_files(shard.prosody) if is_in_site(shard, it))]
 
     paths = [path for path in paths if is_allowed(shard, path) and path.is_file() and not own_files.is_temporary(path)]
     return _read_all([*paths, *_copied_own_files(shard)])
+
+
+def _password_files(shard: Shard) -> list[Path]:
+    blocks = [shard.http, *(block for server in shard.domain_servers for block in server.walk())]
+    named = (it for block in blocks for it in block.all("auth_basic_user_file") + block.all("ssl_dhparam"))
+    return [shard.etc / "nginx" / directive.value for directive in named]
+
+
+def credentials(shard: Shard) -> set[Path]:
+    """Returns the files that, like the accounts, must not wait for the settings."""
+    return {*certificate_paths(shard), *_password_files(shard)}
 
 
 def _read_all(paths: list[Path]) -> Entries:
@@ -112,7 +123,7 @@ def for_peer(shard: Shard, name: str, replaced: list[Path]) -> Entries:
 
     edits: dict[Source, set[marks.Edit]] = {}
     for server in shard.domain_servers:
-        for setting, path in (("ssl_certificate", chain_path), ("ssl_certificate_key", key_path)):
+        for setting, path in zip(_CERTIFICATE_SETTINGS, (chain_path, key_path)):
             for it in server.effective(setting):
                 edits.setdefault(it.source, set()).add(marks.Edit(it.start, it.end, f"{setting} {path};"))
     for source, replacements in edits.items():
@@ -127,6 +138,35 @@ def for_peer(shard: Shard, name: str, replaced: list[Path]) -> Entries:
         texts = {shard.etc / "turnserver.conf": text.rstrip("\n") + "\n", turn_chain_path: chain, turn_key_path: key}
         entries |= {path: File(content, 0o640, 0, group) for path, content in texts.items()}
     return entries
+
+
+def with_own_certificate(shard: Shard, received: Entries) -> Entries:
+    """Reverts the paths of `for_peer` if this machine renews the certificate, or is its source."""
+    if not _is_first(shard) and not renewal.is_effective(shard):
+        return received
+
+    entries = dict(received)
+    for path, file in received.items():
+        if isinstance(file, File) and path.is_relative_to(shard.etc):
+            entries[path] = replace(file, text=_own_certificate_lines(shard, path, file.text))
+    return entries
+
+
+def _own_certificate_lines(shard: Shard, path: Path, text: str) -> str:
+    lines = {}
+    for name, usual in zip(_CERTIFICATE_SETTINGS, certificate_paths(shard)):
+        own = dict.fromkeys(it for server in shard.domain_servers for it in server.effective(name))
+        in_file = [it for it in own if it.source.path == path]
+        lines[f"{name} {usual};"] = cycle(it.on_one_line() for it in in_file or own)
+    for name, usual in zip(("cert", "pkey"), certificate_paths(shard)[2:]):
+        if _is_first(shard) and (values := turn.coturn_settings(shard).get(name)):
+            lines[f"{name}={usual}"] = cycle([f"{name}={values[-1]}"])
+
+    return re.sub("|".join(["#.*", *map(re.escape, lines)]), lambda it: next(lines.get(it[0], iter([it[0]]))), text)
+
+
+def _is_first(shard: Shard) -> bool:
+    return bool(shard.options.local and not shard.options.local.is_copy)
 
 
 def has_coturn(shard: Shard) -> bool:
@@ -147,12 +187,15 @@ def changes(shard: Shard, received: Entries) -> list[Change]:
         paths -= {path for path in certificate_paths(shard) if path.exists()}
 
     differing = [path for path in sorted(paths) if (current.get(path) or files.read(path)) != wanted.get(path)]
-    return [Change(path, files.read(path), wanted.get(path), _service(shard, path), True) for path in differing]
+    return [Change(path, files.read(path), wanted.get(path), service(shard, path), True) for path in differing]
 
 
 def _keeps_certificate(shard: Shard, received: Entries) -> bool:
-    """Returns whether this machine has a certificate that lasts at least as long as the other's."""
+    """Returns whether this machine has a certificate of its own, or one that lasts at least as long as the other's."""
     path = certificate_paths(shard)[0]
+    if _is_first(shard) or path.is_symlink() and renewal.is_effective(shard):
+        return True
+
     theirs = received.get(path)
     if not shard.options.local or not isinstance(theirs, File) or x509.is_self_signed(str(path)):
         return False
@@ -179,7 +222,7 @@ def _accounts() -> Iterator[Path]:
             yield path
 
 
-def _service(shard: Shard, path: Path) -> str:
+def service(shard: Shard, path: Path) -> str:
     """Prosody reads an account at each login, and browsers read the page's files."""
     if path.suffix == ".lua":
         return services.PROSODY

@@ -1,5 +1,6 @@
 """Finds the certificates that certbot or acme.sh could no longer renew once a proxy receives the ACME challenges."""
 
+import os
 import re
 from collections.abc import Iterator
 from dataclasses import dataclass
@@ -23,6 +24,8 @@ class Renewal:
     # Whether the client listens on port 80 or 443 in the place of nginx.
     needs_port: bool
     stop_command: str
+    # The settings and hooks, which name the directories to which the client writes.
+    text: str
 
 
 def find(shard: Shard) -> list[Renewal]:
@@ -47,11 +50,17 @@ def plan(shard: Shard) -> None:
             )
 
 
+def is_effective(shard: Shard) -> bool:
+    """Returns whether a renewal writes to the directory from which nginx reads the certificate."""
+    texts = [renewal.text for renewal in find(shard) if renewal.is_for_domain]
+    return any(f"{shard.certificate_of(shard.servers[0])[0].resolve().parent}" in text for text in texts)
+
+
 def report_missing(shard: Shard) -> None:
-    if not any(renewal.is_for_domain for renewal in find(shard)):
+    if not is_effective(shard):
         shard.notes.append(
-            f"Neither certbot nor acme.sh renews this machine's certificate for {shard.domain}. For Let's Encrypt, "
-            f"run `sudo {INSTALLER} EMAIL`."
+            f"Neither certbot nor acme.sh renews the certificate that nginx reads for {shard.domain}. For Let's "
+            f"Encrypt, run `sudo {INSTALLER} EMAIL`."
         )
 
 
@@ -62,6 +71,7 @@ def _of_certbot(shard: Shard) -> Iterator[Renewal]:
             continue
 
         method = settings.get("authenticator", "")
+        hooks = [*shard.etc.glob("letsencrypt/renewal-hooks/*/*"), Path(settings.get("renew_hook", ""))]
         yield Renewal(
             path,
             "certbot",
@@ -69,6 +79,7 @@ def _of_certbot(shard: Shard) -> Iterator[Renewal]:
             uses_dns="dns" in method + settings.get("pref_challs", ""),
             needs_port=method == "standalone" and settings.get("http01_port", "80") == "80",
             stop_command=f"mv {path} {path}.disabled",
+            text="".join(files.read_text(it) for it in [path, *hooks] if os.path.isfile(it)),
         )
 
 
@@ -87,6 +98,7 @@ def _of_acme_sh(shard: Shard) -> Iterator[Renewal]:
                 uses_dns=method.startswith("dns"),
                 needs_port=method in ("no", "alpn") and not settings.get("Le_HTTPPort"),
                 stop_command=f"{home}/acme.sh --home {home} --remove --domain {name}{ecc}",
+                text=f"{path} {files.read_text(path)}",
             )
 
 
