@@ -75,6 +75,11 @@ class Workspace:
         edited = [source for source in self._sources.values() if source.edits]
         return {str(path): source.service for source in edited for path in sorted({source.path, *source.names})}
 
+    def lacking_edits(self) -> list[str]:
+        """Returns the files that do not contain each of their edits yet."""
+        sources = self._sources.values()
+        return [str(it.path) for it in sources if any(edit.text.strip() not in it.file.text for edit in it.edits)]
+
     def changes(self) -> list[Change]:
         changes = [
             Change(path, source.file, replace(source.file, text=source.result()), source.service)
