@@ -2,6 +2,7 @@
 
 import re
 from dataclasses import replace
+from socket import inet_aton
 
 from . import files, network, services, system
 from .formats import hocon
@@ -67,9 +68,5 @@ def admit_to_turn(shard: Shard, address: str) -> None:
 
 def _is_listed(address: str, entries: list[str]) -> bool:
     """Each of coturn's entries is an address, or two with a hyphen between them."""
-
-    def numbers(text: str) -> list[int]:
-        return [int(number) for number in re.findall(r"\d+", text)]
-
-    ranges = [numbers(entry) for entry in entries if "." in entry and ":" not in entry]
-    return any(ends[:4] <= numbers(address) <= ends[-4:] for ends in ranges)
+    ranges = [entry.split("-") for entry in entries if ":" not in entry]
+    return any(inet_aton(ends[0]) <= inet_aton(address) <= inet_aton(ends[-1]) for ends in ranges)

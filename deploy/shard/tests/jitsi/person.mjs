@@ -39,7 +39,7 @@ export function launchBrowser() {
       `--use-file-for-fake-audio-capture=${DIRECTORY}/tone.wav`,
       "--autoplay-policy=no-user-gesture-required", "--ignore-certificate-errors", "--disable-gpu", "--no-proxy-server",
       "--disable-features=WebRtcHideLocalIpsWithMdns,LocalNetworkAccessChecks,WebUIOmniboxPopup,WebUIOmniboxAimPopup,PreloadTopChromeWebUI",
-      `--host-resolver-rules=MAP ${DOMAIN} 10.0.0.1, MAP * ~NOTFOUND, EXCLUDE 127.0.0.1`,
+      `--host-resolver-rules=MAP ${DOMAIN} 10.0.0.1, MAP * ~NOTFOUND, EXCLUDE 127.0.0.1, EXCLUDE 10.0.0.*`,
     ],
   });
 }

@@ -62,39 +62,22 @@ export function createHost(name, address) {
   }
 }
 
-export class Shard {
+export class Machine {
   /** The running programs by their names. */
   processes = new Map();
 
   /** `site` is the directory with the certificate and the module's key. */
-  constructor(number, site) {
-    this.name = `shard-${number}`;
-    this.address = `10.0.0.1${number}`;
+  constructor(name, address, site) {
+    this.name = name;
+    this.address = address;
     this.site = site;
-    this.directory = `${site}/${this.name}`;
+    this.directory = `${site}/${name}`;
 
     createHost(this.name, this.address);
     this.createFileSystem();
-    this.configureProsody();
-    this.configureJava();
-    this.configureWeb();
-
-    this.run("dpkg", "--install", resolve(process.env.SHARD_PACKAGE));
-    this.run("roompin-shard", "setup", "--name", this.name, "--proxy", "10.0.0.0/29", "--key-file", `${site}/module.key`,
-      "--public-host", this.address);
   }
 
-  /** Changes a constant of the page script, for the pages that load afterwards. Returns a function that restores it. */
-  setScriptConstant(name, value) {
-    const config = `/etc/jitsi/meet/${DOMAIN}-config.js`;
-    const original = this.run("grep", `^var ${name} = `, config).trim();
-    const replace = (line) => this.run("sed", "-i", `s/^var ${name} = .*/${line}/`, config);
-
-    replace(`var ${name} = ${value};`);
-    return () => replace(original);
-  }
-
-  /** Runs a program on the shard. */
+  /** Runs a program on the machine. */
   run(...command) {
     return run("nsenter", ...this.namespaces, ...command);
   }
@@ -104,7 +87,7 @@ export class Shard {
     execFileSync("nsenter", [...this.namespaces, "tee", "--append", path], { input, stdio: ["pipe", "ignore", "inherit"] });
   }
 
-  /** Gives the shard this machine's files with Jitsi's, and keeps all its changes and logs in its own directory. */
+  /** Gives the machine this machine's files with Jitsi's, and keeps all its changes and logs in its own directory. */
   createFileSystem() {
     mkdirSync(this.directory);
     chmodSync(this.directory, 0o777);
@@ -124,6 +107,69 @@ export class Shard {
     for (const name of ["nginx", "prosody"]) mount(`/var/log/${name}`, "--bind", this.directory);
     mount("/usr/share/jitsi-meet", "--bind", `${SHARE}/jitsi-meet`);
     this.run("install", "-d", "--owner=prosody", "/run/prosody", "/var/lib/prosody");
+  }
+
+  launch(name, ...command) {
+    if (this.processes.has(name)) return;
+
+    const log = openSync(`${this.directory}/${name}.out`, "a");
+    this.processes.set(name, spawn("nsenter", [...this.namespaces, ...command], { stdio: ["ignore", log, log] }));
+  }
+
+  launchJava(name, main, configuration) {
+    const options = ["-Xmx256m", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1", "-Djava.net.preferIPv4Stack=true"];
+    const classes = `${SHARE}/${name}/${name}.jar:${SHARE}/${name}/lib/*`;
+    this.launch(name, "java", ...options, `-Dconfig.file=${configuration}`, "-cp", classes, main);
+  }
+
+  get(url) {
+    return spawnSync("ip", ["netns", "exec", this.name, "curl", "--silent", "--max-time", "3", url], { encoding: "utf8" }).stdout;
+  }
+
+  /** Sends a signal to some programs, or to all, and waits until they have exited. */
+  stop(signal, names = [...this.processes.keys()]) {
+    return Promise.all(names.map((name) => {
+      const process = this.processes.get(name);
+      this.processes.delete(name);
+      process.kill(signal);
+      return once(process, "exit");
+    }));
+  }
+
+  kill() {
+    return this.stop("SIGKILL");
+  }
+
+  /** Suspends all programs. The kernel still accepts connections. */
+  freeze() {
+    this.processes.forEach((process) => process.kill("SIGSTOP"));
+  }
+
+  unplug() {
+    run("ip", "link", "set", this.name, "nomaster");
+  }
+}
+
+export class Shard extends Machine {
+  constructor(number, site) {
+    super(`shard-${number}`, `10.0.0.1${number}`, site);
+    this.configureProsody();
+    this.configureJava();
+    this.configureWeb();
+
+    this.run("dpkg", "--install", resolve(process.env.SHARD_PACKAGE));
+    this.run("roompin-shard", "setup", "--name", this.name, "--proxy", "10.0.0.0/29", "--key-file", `${site}/module.key`,
+      "--public-host", this.address);
+  }
+
+  /** Changes a constant of the page script, for the pages that load afterwards. Returns a function that restores it. */
+  setScriptConstant(name, value) {
+    const config = `/etc/jitsi/meet/${DOMAIN}-config.js`;
+    const original = this.run("grep", `^var ${name} = `, config).trim();
+    const replace = (line) => this.run("sed", "-i", `s/^var ${name} = .*/${line}/`, config);
+
+    replace(`var ${name} = ${value};`);
+    return () => replace(original);
   }
 
   configureProsody() {
@@ -203,23 +249,6 @@ export class Shard {
     ]));
   }
 
-  launch(name, ...command) {
-    if (this.processes.has(name)) return;
-
-    const log = openSync(`${this.directory}/${name}.out`, "a");
-    this.processes.set(name, spawn("nsenter", [...this.namespaces, ...command], { stdio: ["ignore", log, log] }));
-  }
-
-  launchJava(name, main, configuration) {
-    const options = ["-Xmx256m", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1", "-Djava.net.preferIPv4Stack=true"];
-    const classes = `${SHARE}/${name}/${name}.jar:${SHARE}/${name}/lib/*`;
-    this.launch(name, "java", ...options, `-Dconfig.file=${configuration}`, "-cp", classes, main);
-  }
-
-  get(url) {
-    return spawnSync("ip", ["netns", "exec", this.name, "curl", "--silent", "--max-time", "3", url], { encoding: "utf8" }).stdout;
-  }
-
   /** Starts the programs that are not running, and waits until Jicofo has a bridge. */
   async start() {
     run("ip", "link", "set", this.name, "master", "br0");
@@ -229,36 +258,13 @@ export class Shard {
 
     this.launchJava("jicofo", "org.jitsi.jicofo.Main", JICOFO_CONFIG);
     this.launchJava("jitsi-videobridge", "org.jitsi.videobridge.MainKt", BRIDGE_CONFIG);
-    const hasBridge = () => /"operational_bridge_count": *1/.test(this.get("127.0.0.1:8888/stats"));
+    const hasBridge = () => /"operational_bridge_count": *[1-9]/.test(this.get("127.0.0.1:8888/stats"));
     await until(`Jicofo finds the bridge, see ${this.directory}`, hasBridge, START_TIMEOUT);
-  }
-
-  /** Sends a signal to some programs, or to all, and waits until they have exited. */
-  stop(signal, names = [...this.processes.keys()]) {
-    return Promise.all(names.map((name) => {
-      const process = this.processes.get(name);
-      this.processes.delete(name);
-      process.kill(signal);
-      return once(process, "exit");
-    }));
-  }
-
-  kill() {
-    return this.stop("SIGKILL");
   }
 
   /** Does what `systemctl restart` does. */
   async restart(...names) {
     await this.stop("SIGTERM", names);
     await this.start();
-  }
-
-  /** Suspends all programs. The kernel still accepts connections. */
-  freeze() {
-    this.processes.forEach((process) => process.kill("SIGSTOP"));
-  }
-
-  unplug() {
-    run("ip", "link", "set", this.name, "nomaster");
   }
 }

@@ -26,7 +26,7 @@ PACKAGED = """videobridge {
     }
 }
 """
-DENIED = "static-auth-secret=x\ndenied-peer-ip=10.0.0.0-10.255.255.255\ndenied-peer-ip=::ffff:0.0.0.0-::ffff:255.255.255.255\n"
+DENIED = "denied-peer-ip=10.0.0.0-10.255.255.255\ndenied-peer-ip=::ffff:0.0.0.0-::ffff:255.255.255.255\n"
 
 
 class Settings(ShardTest):
@@ -78,8 +78,9 @@ class Settings(ShardTest):
 
     def test_site_that_the_bridge_could_not_serve_is_refused(self):
         self.assertRaisesRegex(Problem, "not a shard yet", self.connection, name="")
+        pair = LocalProxy("10.0.0.12")
         for address in ("10.0.0.11", "10.0.0.12"):
-            self.assertRaisesRegex(Problem, "belongs to a shard", self.connection, address, local=LocalProxy("10.0.0.12"))
+            self.assertRaisesRegex(Problem, "belongs to a shard", self.connection, address, local=pair)
 
         self.write("jitsi/jicofo/jicofo.conf", "jicofo {\n  sctp { enabled = false }\n}")
         self.assertRaisesRegex(Problem, "jicofo.conf:2: a further bridge needs SCTP", self.connection)
