@@ -6,6 +6,7 @@
 
 mod attempt;
 mod client;
+mod closed;
 mod failure;
 mod files;
 #[cfg(any(fuzzing, test, feature = "testing"))]

@@ -43,7 +43,8 @@ impl Exchange<'_> {
                 {
                     self.attempts = 0;
                 }
-                result => return result.map(|head| (server, head)),
+                Err(failure) => return Err(Box::pin(self.explain_close(&mut server, failure)).await),
+                Ok(head) => return Ok((server, head)),
             }
         }
     }

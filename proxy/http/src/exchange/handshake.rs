@@ -162,7 +162,10 @@ impl Exchange<'_> {
         if !head.as_ref().is_ok_and(|head| head.status == 101) {
             server.with_socket(|socket| socket_options::reset_on_close(socket.tcp(), true));
         }
-        Ok((server, head?))
+        match head {
+            Ok(head) => Ok((server, head)),
+            Err(failure) => Err(Box::pin(self.explain_close(&mut server, failure)).await),
+        }
     }
 
     /// Selects the next shard to try for a bridge whose shard is unknown. Shards without a free permit are skipped.

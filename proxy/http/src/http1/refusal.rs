@@ -71,6 +71,9 @@ pub(crate) enum Refusal {
     /// The shard's response is invalid or incomplete.
     #[error("the shard's response is invalid or incomplete")]
     ShardBroken,
+    /// A rule in the shard's nginx has closed the connection, and the nginx in front of the proxy will do the same.
+    #[error("the shard has refused the request by closing the connection")]
+    ClosedByShard,
     /// The client is in `front.deny`, or is not in a route's `allow`.
     #[error("access is denied")]
     Denied,
@@ -99,6 +102,8 @@ pub(crate) enum Refusal {
 
 /// Value of `Retry-After` in seconds. Health checks need a few seconds to detect a change.
 const RETRY_AFTER: HeaderValue = HeaderValue::from_static("2");
+/// The location in which nginx closes the client's connection.
+const CLOSING_LOCATION: HeaderValue = HeaderValue::from_static("@roompin_close");
 const HTML: HeaderValue = HeaderValue::from_static("text/html; charset=utf-8");
 
 impl Refusal {
@@ -113,6 +118,7 @@ impl Refusal {
             Self::NameTooLong(_) => 414,
             Self::Banned | Self::Denied => 403,
             Self::Misdirected => 421,
+            Self::ClosedByShard => 444,
             Self::Loop => 508,
             // Avoid 408 and 429: Jitsi's client ends its session on any 4xx status, but retries after 503.
             Self::HeadTimeout
@@ -167,7 +173,7 @@ impl Refusal {
             Self::Unreachable => FrontRefusal::Unreachable,
             Self::ShardTimeout => FrontRefusal::ShardTimeout,
             Self::ShardBroken => FrontRefusal::ShardBroken,
-            Self::Denied => FrontRefusal::Denied,
+            Self::Denied | Self::ClosedByShard => FrontRefusal::Denied,
             Self::WriteTimeout => FrontRefusal::WriteTimeout,
             Self::Overloaded => FrontRefusal::Overloaded,
             Self::TooManyRooms => FrontRefusal::SourceRooms,
@@ -195,6 +201,9 @@ impl Refusal {
 
         if status == 503 {
             response.headers.push(("Retry-After", RETRY_AFTER));
+        }
+        if self == Self::ClosedByShard {
+            response.headers.push(("X-Accel-Redirect", CLOSING_LOCATION));
         }
         response
     }

@@ -17,7 +17,7 @@ use crate::{
     http1::{
         client::{ClientStream, ReadHeadError},
         refusal::Refusal,
-        response::LocalResponse,
+        response::{LocalResponse, PLAIN_TEXT},
     },
     info::{GeneratedId, RequestInfo},
     metrics::FrontRefusal,
@@ -40,6 +40,13 @@ impl ConnectionHandler {
         // host. Status 421 makes it open a new connection.
         if arrival.origin.is_tls() && settings.relays.passes_host(request.host) {
             return Err(Refusal::Misdirected);
+        }
+
+        // This request is for the proxy itself (RFC 9110 §7.6.2). With it, nginx checks that the proxy is not frozen.
+        if request.method == b"TRACE" && request.value("max-forwards") == Some(b"0") {
+            let mut response = LocalResponse::uncached(405, PLAIN_TEXT, "");
+            response.headers.push(("Allow", HeaderValue::from_static("")));
+            return Ok(Decision::Respond(Box::new(Reply { response, kind: ReplyKind::Readiness, route: None })));
         }
 
         let state = ProcessState { readiness: &self.shared.readiness, acme_thumbprint: &self.shared.acme_thumbprint };
