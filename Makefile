@@ -71,11 +71,12 @@ BENCH_PACKAGES = haproxy taskset:util-linux ip:iproute2 nginx python3 turnserver
 	/usr/lib/nginx/modules/ngx_stream_module.so:libnginx-mod-stream
 CLOUD_PACKAGES = hcloud:hcloud-cli jq curl shellcheck unshare:util-linux ip:iproute2 \
 	$(call PYTHON_MODULES,configobj jinja2 jsonpatch.py jsonschema oauthlib requests serial yaml)
-FRONT_PACKAGES = nginx apache2:apache2-bin curl openssl python3 mount unshare:util-linux ip:iproute2
+FRONT_PACKAGES = nginx apache2:apache2-bin curl openssl python3 mount unshare:util-linux ip:iproute2 \
+	/usr/lib/nginx/modules/ngx_stream_module.so:libnginx-mod-stream
 PACKAGING_PACKAGES = objcopy:binutils dpkg-shlibdeps:dpkg-dev jq python3
 RELEASE_PACKAGES = apt-ftparchive:apt-utils gpg gpg-agent docker-registry git unshare:util-linux ip:iproute2
 GATE_PACKAGES = git haproxy prosody prometheus nginx node:nodejs /usr/share/lua/5.4/cjson:lua-cjson /usr/share/lua/5.4/openssl.lua:lua-luaossl
-JITSI_PACKAGES = $(GATE_PACKAGES) chromium ffmpeg java:default-jre-headless curl npm nft:nftables mount unshare:util-linux ip:iproute2 \
+JITSI_PACKAGES = $(GATE_PACKAGES) chromium ffmpeg turnserver:coturn java:default-jre-headless curl npm nft:nftables mount unshare:util-linux ip:iproute2 \
 	/usr/share/lua/5.1/basexx.lua:lua-basexx /usr/share/lua/5.1/inspect.lua:lua-inspect
 TEST_PACKAGES = $(BUILD_PACKAGES) $(GATE_PACKAGES) $(BENCH_PACKAGES) $(CLOUD_PACKAGES) $(PACKAGING_PACKAGES) $(RELEASE_PACKAGES) \
 	$(FRONT_PACKAGES) \

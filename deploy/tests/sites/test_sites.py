@@ -1,7 +1,7 @@
-"""Tests the nginx configuration of a Debian or Compose host with the proxy. Needs the namespaces of .ci/test/fronts."""
+"""Tests what a Debian or Compose host does while its proxy is down, and what its nginx allocates and admits."""
 
-import os
 import re
+import signal
 import socket
 import ssl
 import subprocess
@@ -10,20 +10,21 @@ from contextlib import ExitStack
 from pathlib import Path
 from urllib.parse import urlsplit
 
+import hosts
+from hosts import (
+    CLIENT,
+    FOREIGN_CONTAINER,
+    PEER,
+    PROXY,
+    PROXY_CONTAINER,
+    STRANGER,
+    TIMEOUT,
+    WEB,
+    status,
+)
 from roompin_shard.shard import SITE_FILE
-from roompin_shard.steps import client_address, front
+from roompin_shard.steps import connections
 from support import SITE
-from test_two_machines import MachineTest
-
-ROOT = Path(__file__).resolve().parents[3]
-PROXY = ROOT / os.environ.get("CARGO_TARGET_DIR", "target") / "debug/roompin-proxy"
-STATE = Path("/var/lib/roompin")
-TIMEOUT = 30
-
-CLIENT = "203.0.113.9"
-# The addresses of the Compose project's network, of another one that the web container shares, and of the hosts.
-WEB, PROXY_CONTAINER, FOREIGN_CONTAINER = "172.18.0.2", "172.18.0.3", "172.19.0.3"
-PEER, STRANGER = "10.0.0.12", "10.0.0.99"
 
 # Each of these settings refuses the client's request.
 RESTRICTIONS = [
@@ -38,6 +39,7 @@ RESTRICTIONS = [
 # The site's own locations. The first one has no Content-Length, so each of nginx's reads reaches the client as a chunk.
 LOCATIONS = """
 location = /large { root .; default_type text/html; ssi on; add_header Cache-Control no-store; }
+location = /closed { return 444; }
 location = /echo {
     proxy_pass http://127.0.0.1:5281/xmpp-websocket; proxy_http_version 1.1;
     proxy_set_header Upgrade $http_upgrade; proxy_set_header Connection upgrade;
@@ -45,79 +47,24 @@ location = /echo {
 """
 # nginx does not start if a location inherits one of these sizes, and has a larger buffer.
 OWN_BUFFERS = "proxy_busy_buffers_size 8k; proxy_temp_file_write_size 8k; proxy_max_temp_file_size 8k;"
+STREAM_MODULE = "load_module /usr/lib/nginx/modules/ngx_stream_module.so;"
 UPGRADE = (
     "Connection: Upgrade\r\nUpgrade: websocket\r\n"
     "Sec-WebSocket-Version: 13\r\nSec-WebSocket-Key: AAAAAAAAAAAAAAAAAAAAAA==\r\n"
 )
 
 
-def run(command: str) -> None:
-    subprocess.run(command, shell=True, check=True)
-
-
-def setUpModule() -> None:
-    assert [name for _, name in socket.if_nameindex()] == ["lo"], "run this test with .ci/test/fronts"
-    run(f"mount --no-mtab -t tmpfs none /var/lib && mkdir {STATE}")
-    run(f"printf '{WEB} roompin-shard-of-test\\n' >/var/lib/hosts && mount --no-mtab --bind /var/lib/hosts /etc/hosts")
-
-    run("ip link add project type veth peer name shared && ip link set project up && ip link set shared up")
-    run("ip address add fd00:18::2/64 dev project nodad && ip address add fd00:19::2/64 dev shared nodad")
-    run(f"ip address add {WEB}/16 dev project && ip address add 172.19.0.2/16 dev shared")
-    for address in (CLIENT, PROXY_CONTAINER, FOREIGN_CONTAINER, PEER, STRANGER):
-        run(f"ip address add {address}/32 dev lo")
-
-
-def status(url: str, source: str = CLIENT, *options: str) -> int:
-    """Returns 0 if there is no response."""
-    command = ["curl", "--disable", "--noproxy", "*", "--silent", "--insecure", "--max-time", "10", *options]
-    command += ["--interface", source, "--output", os.devnull, "--write-out", "%{http_code}", url]
-    return int(subprocess.run(command, capture_output=True, check=False).stdout)
-
-
-class Host(MachineTest):
-    """A host on which nginx also stands in for Prosody."""
-
+class Host(hosts.Host):
     url: str
-    proxy_config: str
 
     def setUp(self):
         super().setUp()
-        (STATE / "restricted").unlink(missing_ok=True)
         self.write("networks", CLIENT)
         self.write("rooms", "standup")
-        self.proxy = self.enterContext(ExitStack())
 
-    def start(self, stack, *command, **options):
-        process = stack.enter_context(subprocess.Popen(["setpriv", "--pdeathsig", "KILL", *command], **options))
-        stack.callback(process.kill)
-        return process
-
-    def start_nginx(self, http):
-        paths = "".join(f"{it}_temp_path temp;" for it in ("client_body", "proxy", "fastcgi", "uwsgi", "scgi"))
-        http = f"access_log off; {paths} {OWN_BUFFERS} {http}"
-        self.write("nginx/nginx.conf", f"daemon off; master_process off; pid pid; events {{}} http {{ {http} }}")
-        command = ["nginx", "-p", self.etc, "-e", "stderr", "-c", "nginx/nginx.conf"]
-        self.nginx = self.start(self.enterContext(ExitStack()), *command)
-
-    def configure(self, settings):
-        self.write("proxy.yaml", f"{self.proxy_config}\nlog: {{ level: error, access: off }}\n{settings}\n")
-
-    def start_proxy(self, settings=""):
-        self.configure(settings)
-        environment = {**os.environ, "STATE_DIRECTORY": str(STATE)}
-        self.start(self.proxy, PROXY, "run", "--config", self.etc / "proxy.yaml", env=environment)
-        self.wait_for(200, "http://127.0.0.1:9090/readyz", "127.0.0.1")
-
-    def reload_proxy(self, settings):
-        self.configure(settings)
-        command = [PROXY, "reload", "--config", self.etc / "proxy.yaml"]
-        return subprocess.run(command, capture_output=True, check=False).returncode == 0
-
-    def wait_for(self, expected, *request):
-        deadline = time.monotonic() + TIMEOUT
-        while (actual := status(*request)) != expected and time.monotonic() < deadline:
-            time.sleep(0.05)
-        self.assertEqual(actual, expected)
+    def serve(self, http):
+        self.configure_nginx(f"access_log off; {OWN_BUFFERS} {http}")
+        self.start_nginx()
 
 
 class Fallback:
@@ -180,6 +127,21 @@ class Buffers:
         self.assertEqual(sum(map(len, chunks)), 8_000_000)
         self.assertGreater(max(map(len, chunks)), 32 * 1024)
 
+    def test_file_limit_of_setup_suffices_for_each_connection(self) -> None:
+        self.write("large", "x" * 50_000_000)
+        self.start_proxy()
+        self.wait_for(200, self.url)
+
+        # A download that stalls holds a file, in addition to its connections.
+        count = 30
+        for _ in range(count):
+            self.assertRegex(self.request("/large", "").recv(4096), b"^HTTP/1.1 200 ")
+
+        files = [str(it.readlink()) for it in Path(f"/proc/{self.nginx.pid}/fd").iterdir()]
+        sockets = [it for it in files if it.startswith("socket:")]
+        self.assertEqual(files.count(str(self.etc / "large")), count)
+        self.assertLessEqual(len(files), connections.FILES_PER_CONNECTION * len(sockets))
+
     def test_websocket_opens_without_the_proxy_and_gets_no_large_buffers_with_it(self) -> None:
         stub = (PROXY.with_name("roompin-loadtest"), "stub", "--name", "a", "--listen", "127.0.0.1:5281")
         self.start(self.enterContext(ExitStack()), *stub, stdout=subprocess.DEVNULL)
@@ -197,60 +159,102 @@ class Buffers:
 class Debian(Fallback, Buffers, Host):
     websocket_kib = 110
     url = "https://127.0.0.1/http-bind?room=standup"
-    proxy_config = (
-        "listen: 127.0.0.1:8482\nshards: { static: [{ name: a, address: '127.0.0.1:8443' }], tls: { verify: false } }"
-    )
+    proxy_config = hosts.DEBIAN_PROXY
 
     def setUp(self):
         super().setUp()
-        shard = self.shard()
-        client_address.plan(shard)
-        front.plan(shard)
-        for path, file in ({it.path: it.after for it in shard.workspace.changes()} | shard.generated_files()).items():
-            self.write(path, file.text.replace("/var/log/nginx", str(self.etc)))
-
+        self.set_up_debian()
         self.write(SITE_FILE, self.read(SITE_FILE) + LOCATIONS)
         prosody = "server { listen 127.0.0.1:5280; return 200; }"
-        self.start_nginx(f"include conf.d/*.conf; include {self.etc / SITE}; {prosody}")
+        self.serve(f"include conf.d/*.conf; include {self.etc / SITE}; {prosody}")
 
 
 class ComposeHost(Host):
     url = f"http://{WEB}:8000/http-bind?room=standup"
-    proxy_config = f"listen: {PROXY_CONTAINER}:8080\nshards: {{ static: [{{ name: a, address: '{WEB}:8481' }}] }}"
-    peer = ""
+    proxy_config = hosts.COMPOSE_PROXY
 
     def setUp(self):
         super().setUp()
-        self.run_script(f"""
-            relays_challenges='' redirects=''
-            http_configuration >nginx/http.conf
-            ROOMPIN_PROXY={PROXY_CONTAINER} site_configuration >nginx/meet.conf
-            sed -i s/roompin-of-test/{PROXY_CONTAINER}/ nginx/http.conf""")
-
-        self.write("nginx/meet.conf", self.read("nginx/meet.conf") + LOCATIONS + "location / { return 200; }")
-        upgrade = "map $http_upgrade $connection_upgrade { default upgrade; '' close; }"
-        self.start_nginx(f"{upgrade} include http.conf; server {{ listen 8000; include meet.conf; }}")
-
-    def run_script(self, script: str) -> str:
-        """Runs a script with the entry point's functions, and returns its output."""
-        # The entry point's last lines would start Jitsi's image.
-        functions = (ROOT / "deploy/compose/start").read_text().partition('\n"prepare_')[0]
-        functions = re.sub("/tmp/|/defaults/", "", functions)
-        script = f"{functions}\nname_servers() {{ echo 127.0.0.1; }}\n{script}"
-        variables = {**os.environ, "ROOMPIN_PROXY": "roompin-of-test", "ROOMPIN_PEER": self.peer}
-        return subprocess.check_output(["sh", "-c", script], cwd=self.etc, env=variables, text=True)
+        self.set_up_compose()
+        self.write("nginx/meet.conf", f"include roompin-site.conf; {LOCATIONS} location / {{ return 200; }}")
+        self.serve("include roompin-http.conf; server { listen 8000; include meet.conf; }")
 
 
 class Compose(Fallback, Buffers, ComposeHost):
     websocket_kib = 50
 
     def test_worker_has_four_connections_for_each_of_4096_websockets(self) -> None:
-        self.write("meet.conf", "include /config/nginx-custom/*.conf;")
-        self.assertEqual(int(self.run_script("prepare_web; printenv NGINX_WORKER_CONNECTIONS")), 4 * 4096)
+        script = "echo 'include nginx-custom/*.conf;' >>nginx/meet.conf; prepare_web; printenv NGINX_WORKER_CONNECTIONS"
+        self.assertEqual(int(self.run_script(script)), 4 * 4096)
+
+    def shard_header(self) -> str:
+        command = [*hosts.CURL, "--fail", "--data", "<body/>", "--write-out", "%header{x-jitsi-shard}", self.url]
+        return subprocess.check_output(command, text=True)
+
+    def test_frozen_proxy_counts_as_stopped_until_it_continues(self) -> None:
+        self.start_proxy()
+        self.proxy_process.send_signal(signal.SIGSTOP)
+        self.assertEqual(self.shard_header(), "")
+
+        # Only the first request waits for the check.
+        started = time.monotonic()
+        self.assertEqual(self.shard_header(), "")
+        self.assertLess(time.monotonic() - started, 1.5)
+
+        self.proxy_process.send_signal(signal.SIGCONT)
+        deadline = time.monotonic() + TIMEOUT
+        while self.shard_header() != "a":
+            self.assertLess(time.monotonic(), deadline)
+            time.sleep(0.1)
+
+    def test_restriction_holds_while_the_proxy_is_frozen(self) -> None:
+        self.start_proxy(RESTRICTIONS[0])
+        self.proxy_process.send_signal(signal.SIGSTOP)
+        self.assertEqual(status(self.url), 503)
+
+    def test_slow_response_does_not_bypass_the_proxy(self) -> None:
+        self.start_proxy()
+        with socket.create_server(("127.0.0.1", 5281)) as prosody:
+            prosody.settimeout(TIMEOUT)
+            client = self.request("/echo", "")
+            connection = self.enterContext(prosody.accept()[0])
+            time.sleep(4)
+            connection.sendall(b"HTTP/1.1 204 No Content\r\n\r\n")
+            self.assertIn(b"X-Jitsi-Shard: a", client.recv(4096))
+
+
+class ClosedConnection(hosts.Host):
+    """The shard is behind a relay, as with Docker, which closes each connection while the shard's nginx is stopped."""
+
+    proxy_config = "listen: 127.0.0.1:8482\nshards: { static: [{ name: a, address: '127.0.0.1:8001' }] }"
+
+    def test_only_a_running_nginx_refuses_a_request_by_closing_the_connection(self):
+        locations = "location / { return 200; } location /a { return 444; }"
+        self.configure_nginx(f"access_log off; server {{ listen 8000; {locations} }}")
+        self.start_nginx()
+
+        relay = "stream { server { listen 8001; proxy_pass 127.0.0.1:8000; } }"
+        self.write("relay.conf", f"{STREAM_MODULE} daemon off; master_process off; pid relay; events {{}} {relay}")
+        self.start(self.proxy, "nginx", "-p", self.etc, "-e", "/dev/null", "-c", "relay.conf")
+        self.start_proxy("front: { trusted_proxies: [127.0.0.1] }")
+
+        url, header = "http://127.0.0.1:8482/a", ("--header", "Roompin-Relays-Close: 1")
+        self.wait_for(444, url, "127.0.0.1", *header)
+        self.assertEqual([status(url, "127.0.0.1"), status(url, CLIENT, *header)], [502, 502])
+
+        self.web_server.close()
+        self.assertEqual(status(url, "127.0.0.1", *header), 502)
 
 
 class ComposePair(ComposeHost):
     peer = PEER
+
+    def test_other_host_is_told_to_close_a_connection_and_two_stopped_proxies_give_502(self):
+        self.wait_for(502, self.url)
+        self.start_proxy("front: { trusted_proxies: [172.16.0.0/12] }")
+
+        command = [*hosts.CURL, "--interface", PEER, "--head", f"http://{WEB}:8480/closed"]
+        self.assertIn("X-Accel-Redirect: @roompin_close", subprocess.check_output(command, text=True))
 
     def test_ports_that_trust_the_senders_header_admit_only_the_proxies(self):
         self.start_proxy(RESTRICTIONS[0])

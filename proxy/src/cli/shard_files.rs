@@ -7,6 +7,8 @@ use common::atomic_file::Staged;
 const MODULE: &[(&str, &str)] = include!("../../../deploy/shard/module_files.rs");
 const SCRIPTS: &[(&str, &str)] = &[
     ("rejoin.js", include_str!("../../../deploy/shard/rejoin.js")),
+    ("forwarding.conf", include_str!("../../../deploy/shard/package/forwarding.conf")),
+    ("forwarding-http.conf", include_str!("../../../deploy/shard/package/forwarding-http.conf")),
     ("start", include_str!("../../../deploy/compose/start")),
 ];
 

@@ -75,7 +75,7 @@ def replace_number(start: int, old: str, new: int) -> Edit:
 
 
 def replace_text(start: int, code: str, old: str, new: str) -> Edit:
-    """Replaces `old` in `code`, which begins at `start` and is the only code on its line. Comments start with `#`."""
+    """Replaces `old` in `code`, which begins at `start` and is the last code on its line. Comments start with `#`."""
     return Edit(start, start + len(code), f"{code.replace(old, new, 1)}  # roompin-shard replaced `{old}` with `{new}`")
 
 

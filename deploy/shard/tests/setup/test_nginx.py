@@ -1,8 +1,10 @@
 """The steps that edit nginx's configuration."""
 
+from types import SimpleNamespace
+
 from roompin_shard import marks
 from roompin_shard.options import LocalProxy
-from roompin_shard.steps import bridge, client_address, connections
+from roompin_shard.steps import access_logs, bridge, client_address, connections
 from support import OWN, SITE, ShardTest
 
 FORWARD = "proxy_set_header X-Forwarded-For $remote_addr;"
@@ -97,6 +99,24 @@ class ClientAddress(ShardTest):
         self.replace("nginx/nginx.conf", "http {", "stream { server { listen [::]:443; } }\nhttp {")
         self.plan(client_address)
         self.assertIn("`stream` server", self.notes)
+
+
+class AccessLogs(ShardTest):
+    step = SimpleNamespace(plan=lambda shard: access_logs.plan(shard, shard.servers[0]))
+
+    def test_log_of_a_location_on_one_line_is_edited_and_restored(self):
+        self.replace(SITE, ROOT, f"{ROOT}location /a {{ access_log a.log main if=$b; return 200; }} # Comment\n")
+        self.assertRegex(self.plan(self.step)[SITE], r"main if=\$roompin_\w+; return 200; }  # roompin-shard .* # Comment")
+
+    def test_file_that_two_locations_include_is_edited_once(self):
+        self.write("nginx/log", "access_log a.log;\n")
+        self.replace(SITE, ROOT, f"{ROOT}location /a {{ include log; }}\nlocation /b {{ include log; }}\n")
+        texts = self.plan(self.step)
+        self.assertEqual((texts["nginx/log"].count("replaced"), texts[SITE].count("access_log a.log")), (1, 2))
+
+    def test_two_logs_on_one_line_are_refused(self):
+        self.replace(SITE, ROOT, f"{ROOT}location /a {{ access_log a.log; access_log b.log; }}\n")
+        self.assert_stops(self.step, f"{SITE}:16: cannot change this line")
 
 
 class Connections(ShardTest):

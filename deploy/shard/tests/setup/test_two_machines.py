@@ -72,14 +72,14 @@ class Front(MachineTest):
         self.assertNotIn(SITE_FILE, self.plan(client_address))
         self.assertIn("default $remote_addr;", self.plan(front)[OWN])
 
-    def test_bridge_on_its_own_machine_needs_a_common_password_but_no_other_name(self):
+    def test_bridge_on_its_own_machine_gets_a_note_but_needs_no_other_name(self):
         self.replace(SITE, "default-id", "jvb2")
         self.plan(bridge, local=PAIRED)
         self.assertEqual(self.notes, "")
 
         self.sockets.return_value = [network.Socket("10.0.0.21", "lua")]
         self.plan(xmpp_clients, local=PAIRED)
-        self.assertRegex(self.notes, "10.0.0.21.*same password.*#prepare-the-shards")
+        self.assertRegex(self.notes, "10.0.0.21.*For a bridge.*further-hosts")
 
     def test_turn_keeps_the_domain(self):
         self.write("turnserver.conf", "use-auth-secret\nexternal-ip=203.0.113.5")

@@ -91,25 +91,20 @@ class Directive:
         self.source.edit(marks.add_line(text, rest.end(), indentation + line))
 
     def add_before(self, line: str) -> None:
-        indentation = self._indentation()
-        self.source.edit(marks.add_line(self.source.text, self.start - len(indentation), indentation + line))
+        text = self.source.text
+        indentation = text[text.rfind("\n", 0, self.start) + 1 : self.start]
+        if indentation.strip():
+            raise self._not_on_own_line()
+        self.source.edit(marks.add_line(text, self.start - len(indentation), indentation + line))
 
     def replace_text(self, old: str, new: str) -> None:
-        """Replaces a part of the arguments, and marks the line."""
-        self._indentation()
-        code = self.source.text[self.start : self.end]
-        if "\n" in code or not _REST_OF_LINE.match(self.source.text, self.end):
-            raise self._not_on_own_line()
-
-        self.source.edit(marks.replace_text(self.start, code, old, new))
-
-    def _indentation(self) -> str:
-        """Returns the text before the directive on its line, which must be blank."""
+        """Replaces a part of the arguments, and marks the line. A line can have only one such edit."""
         text = self.source.text
-        before = text[text.rfind("\n", 0, self.start) + 1 : self.start]
-        if before.strip():
+        end = next(it for it in range(self.end, len(text) + 1) if _REST_OF_LINE.match(text, it))
+        edit = marks.replace_text(self.start, text[self.start : end], old, new)
+        if "\n" in edit.text or any(it.end == end and it != edit for it in self.source.edits):
             raise self._not_on_own_line()
-        return before
+        self.source.edit(edit)
 
     def _not_on_own_line(self) -> Problem:
         return Problem(f"{self.where}: cannot change this line. Put `{self.name}` on a line of its own.")

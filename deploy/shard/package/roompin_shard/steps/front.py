@@ -5,40 +5,21 @@ shard's port, which admits only the proxies, it applies its own rules and respon
 """
 
 from collections.abc import Iterator
+from pathlib import Path
 
 from .. import network, services, x509
 from ..formats.nginx import Directive, listen_address, listens_on
 from ..problem import Problem
 from ..proxy_config import Ports, ProxyConfig
 from ..shard import SITE_FILE, Shard
+from . import access_logs
 
 _CHALLENGES = "/.well-known/acme-challenge/"
 _CA_FILE = "/etc/ssl/certs/ca-certificates.crt"
 # The proxy keeps this file while its configuration restricts access.
 _RESTRICTED = "/var/lib/roompin/restricted"
 # The proxy trusts nginx, so these headers of a client must not reach it.
-_FORWARDING = "Forwarded X-Forwarded-Host X-Client-IP X-Original-Forwarded-For X-Original-URL X-Rewrite-URL"
-
-_FORWARD = [
-    "proxy_http_version 1.1; proxy_read_timeout 1h; proxy_connect_timeout 3s;",
-    "proxy_buffering off; proxy_request_buffering off; proxy_intercept_errors off; proxy_cache off;",
-    "proxy_set_header Host $host;",
-    "proxy_set_header Upgrade $http_upgrade;",
-    "proxy_set_header Connection $roompin_connection;",
-    "proxy_set_header X-Forwarded-For $roompin_client;",
-    "proxy_set_header X-Forwarded-Proto https;",
-    *(f"proxy_set_header {name} '';" for name in _FORWARDING.split()),
-    "# The shard's port applies the site's own rules and filters. These lines keep them from applying twice.",
-    "allow all; auth_basic off; auth_request off; client_max_body_size 0;",
-    "limit_req zone=roompin_requests; limit_conn roompin_connections 1;",
-    "gzip off; ssi off; sub_filter roompin roompin; expires off; add_header Roompin '';",
-]
-# With nginx's default of 4 KiB, a file costs many more system calls. Only the first size has an effect, but nginx does
-# not start unless the others fit it, and they could be inherited.
-_FILE_BUFFERS = [
-    "proxy_buffer_size 64k; proxy_buffers 4 64k;",
-    "proxy_busy_buffers_size 64k; proxy_temp_file_write_size 64k; proxy_max_temp_file_size 0;",
-]
+_HEADERS = "Forwarded X-Forwarded-Host X-Client-IP X-Original-Forwarded-For X-Original-URL X-Rewrite-URL"
 
 
 def plan(shard: Shard) -> None:
@@ -49,52 +30,52 @@ def plan(shard: Shard) -> None:
     if shard.options.local and shard.options.peer:
         config.add_peer(shard.options.local.peer_name, shard.options.peer)
         _relay_challenges(shard)
-        shard.site_lines += _published_files(shard)
     if network.public([shard.options.peer]):
         _require_trusted_certificate(shard)
         config.verify_shards(shard.domain)
 
     for server in shard.servers:
         server.children[0].add_before(f"include {shard.etc / SITE_FILE};")
-        _log_once(server)
+        access_logs.plan(shard, server)
 
-    shard.site_lines += _site(config.ports)
+    shard.site_lines += _site(config.ports) + _published_files(shard)
     shard.add_to_own_nginx_file(_variables(shard, config.ports) + _fallback(shard, config.ports))
 
 
-def _site(ports: Ports) -> list[str]:
-    to_proxy = [
-        "proxy_pass http://$roompin_upstream$request_uri;",
-        "proxy_next_upstream error;",
+def _shared(name: str) -> list[str]:
+    """Returns the lines of a file that Compose uses too."""
+    return (Path(__file__).parents[2] / name).read_text().splitlines()
+
+
+def _forwarding() -> list[str]:
+    return [
+        *_shared("forwarding.conf"),
+        "auth_request off; proxy_connect_timeout 3s; proxy_request_buffering off; proxy_next_upstream error;",
+        *(f"proxy_set_header {name} '';" for name in _HEADERS.split()),
         "error_log /var/log/nginx/error.log crit;  # While the proxy is down, each error would contain a token.",
-        f"proxy_redirect https://$host:{ports.shard}/ https://$host/;",
-        *_FORWARD,
     ]
+
+
+def _site(ports: Ports) -> list[str]:
+    redirects = [f"proxy_redirect https://{it}:{ports.shard}/ https://{it}/;" for it in ("$host", "$server_name")]
 
     return [
         # The other machine uses this port too, and the site's own rules and redirects depend on `$scheme`.
         f"listen {ports.shard} ssl;",
         f"listen {ports.peer} ssl;",
         "if ($roompin_upstream = refuse) { return 444; }",
-        "if ($roompin_upstream) { rewrite ^ roompin last; }",
-        "# No client can request these locations, because their names have no slash.",
-        *_block(
-            "location = roompin",
-            "# A WebSocket would hold two large buffers for as long as it is open.",
-            "if ($http_upgrade) { rewrite ^ roompin-websocket last; }",
-            *_FILE_BUFFERS,
-            *to_proxy,
-        ),
-        *_block("location = roompin-websocket", *to_proxy),
+        "if ($roompin_upstream) { set $roompin_uri $uri; rewrite ^ roompin last; }",
+        *_block("location ^~ roompin", *_forwarding(), *redirects),
+        "location @roompin_close { return 444; }",
     ]
 
 
 def _published_files(shard: Shard) -> list[str]:
-    """The proxies take status 425 to mean that the service, which writes these files, has not run yet."""
+    """The proxies take status 425 to mean that a pair's service, which writes these files, has not run yet."""
     allowed = " ".join(f"allow {address};" for address in shard.options.proxies)
     return _block(
         "location ^~ /roompin-shard/",
-        "root /run; try_files $uri =425; default_type application/octet-stream;",
+        f"root /run; try_files $uri ={425 if shard.options.peer else 404}; default_type application/octet-stream;",
         f"{allowed} deny all; auth_basic off; auth_request off;",
     )
 
@@ -120,9 +101,7 @@ def _variables(shard: Shard, ports: Ports) -> list[str]:
         ),
         f"map $server_port $roompin_is_public {{ {ports.shard} 0; {ports.peer} 0; default 1; }}",
         "map $http_upgrade $roompin_connection { '' ''; default upgrade; }",
-        "# Without a key, these zones limit nothing.",
-        "limit_req_zone '' zone=roompin_requests:512k rate=1r/s;",
-        "limit_conn_zone '' zone=roompin_connections:512k;",
+        *_shared("forwarding-http.conf"),
     ]
 
 
@@ -135,6 +114,7 @@ def _fallback(shard: Shard, ports: Ports) -> list[str]:
     target = f"{peer}:{ports.peer}" if peer else f"127.0.0.1:{ports.shard}"
     verify = f"proxy_ssl_verify on; proxy_ssl_verify_depth 5; proxy_ssl_trusted_certificate {_CA_FILE};"
     relay = "proxy_pass https://roompin_shards; proxy_next_upstream error timeout http_404;"
+    close = "add_header X-Accel-Redirect @roompin_close always;"
 
     return [
         _upstream("roompin", f"127.0.0.1:{ports.proxy}", f"127.0.0.1:{ports.fallback}"),
@@ -149,7 +129,10 @@ def _fallback(shard: Shard, ports: Ports) -> list[str]:
             *([f"location {_CHALLENGES} {{ {relay} }}"] if peer else []),
             f"proxy_ssl_name {shard.domain}; proxy_ssl_server_name on; proxy_ssl_protocols TLSv1.2 TLSv1.3;",
             verify if network.public([peer]) else "proxy_ssl_verify off;",
-            *_FORWARD,
+            *_forwarding(),
+            "# If the site closes the connection, so does the block that has forwarded the request.",
+            "error_page 502 = @failed;",
+            f"location @failed {{ if ($upstream_connect_time ~ [0-9]$) {{ {close} }} return 502; }}",
         ),
     ]
 
@@ -160,19 +143,6 @@ def _upstream(name: str, first: str, backup: str) -> str:
 
 def _block(head: str, *lines: str) -> list[str]:
     return [f"{head} {{", *(f"    {line}" for line in lines), "}"]
-
-
-def _log_once(server: Directive) -> None:
-    """Logs a request only on the machine that its client uses, because that is where fail2ban must see it."""
-    for log in server.effective("access_log"):
-        if log.value == "off" or "if=" in log.value:
-            continue
-
-        condition = " if=$roompin_is_public;" if log.arguments[1:] else " combined if=$roompin_is_public;"
-        if log.parent is server:
-            log.replace_text(";", condition)
-        else:
-            server.children[0].add_before(" ".join(log.words) + condition)
 
 
 def _relay_challenges(shard: Shard) -> None:
