@@ -28,8 +28,8 @@ responses! {
         pub ready: bool,
         pub replicas: usize,
         pub participants: Option<u64>,
-        /// Each has `name`, `state`, `websocket`, `jicofo`, `bridges`, `login`, `media`, `module`, `participants` and
-        /// `jitsi`, where `null` means not checked or unknown. `joining` lists the
+        /// Each has `name`, `state`, `websocket`, `jicofo`, `bridges`, `recorders`, `login`, `media`, `module`,
+        /// `participants` and `jitsi`, where `null` means not checked or unknown. `joining` lists the
         /// [steps](meeting-check.md#steps-of-joining), with `step`, `attempts`, `failures` and `state` (`ok`, `failing` or `untried`). `out_of_service` is true
         /// if the shard was drained, taken down or removed on purpose. `jitsi_supported` says whether its
         /// [release](jitsi-releases.md) can rejoin.
@@ -79,6 +79,7 @@ responses! {
         pub websocket: Option<bool>,
         pub jicofo: Option<bool>,
         pub bridges: Option<u32>,
+        pub recorders: Option<u32>,
         pub login: Option<String>,
         pub media: Option<StepState>,
         /// Whether the shard module is connected.

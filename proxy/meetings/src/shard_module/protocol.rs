@@ -114,8 +114,8 @@ pub struct Health {
     pub(crate) jicofo: Option<bool>,
     /// The number of bridges in each state, or `None` if they use another XMPP server.
     pub(crate) bridges: Option<BTreeMap<String, u32>>,
-    /// Whether a recorder is connected, whether busy or not.
-    pub has_recorder: Option<bool>,
+    /// The number of connected recorders, including the busy ones.
+    pub recorders: Option<u32>,
     /// The counters of each bridge that publishes them, by its nickname.
     pub media: BTreeMap<String, BridgeCounters>,
     /// The domain of the MUC component on which the module is enabled.

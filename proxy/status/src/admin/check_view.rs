@@ -12,7 +12,8 @@ pub(super) fn check_view(state: &AdminState, shard: &Shard, participants: &Parti
     let check = if shard.health == ShardState::Down { None } else { state.meeting_check.assessment(&shard.name) };
     let check = check.as_deref();
     let report = state.modules.report(&shard.name);
-    let has_counters = report.is_some_and(|it| it.health.as_ref().is_some_and(|health| !health.media.is_empty()));
+    let health = report.as_ref().and_then(|it| it.health.as_ref());
+    let has_counters = health.is_some_and(|health| !health.media.is_empty());
 
     let metrics = &state.routing.metrics;
     let recorder = &metrics.shard(shard.id).joining;
@@ -24,6 +25,7 @@ pub(super) fn check_view(state: &AdminState, shard: &Shard, participants: &Parti
         websocket: check.and_then(|it| it.websocket),
         jicofo: check.and_then(|it| it.jicofo),
         bridges: check.and_then(|it| it.bridges),
+        recorders: check.and(health).and_then(|it| it.recorders),
         login: check.and_then(|it| it.access).map(|access| access.to_string()),
         media: joining.last().and_then(|media| media.state.clone()),
         module: state.modules.status(&shard.name).map(|status| status == Status::Connected),

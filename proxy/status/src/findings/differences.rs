@@ -53,7 +53,7 @@ pub(super) fn check(facts: &Facts<'_>, found: &mut Vec<Finding>) {
         }
     }
 
-    let recorders = group(&|it| Some(if it.health()?.has_recorder? { "connected" } else { "missing" }.into()));
+    let recorders = group(&|it| Some(if it.health()?.recorders? > 0 { "connected" } else { "missing" }.into()));
     if let Some(cause) = describe("a recorder", &recorders) {
         let cure = "Meetings on a shard without one cannot be recorded. Connect Jibri to every shard \
                     (docs/second-server.md#recorders), and check its log.";

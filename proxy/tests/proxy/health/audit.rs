@@ -172,3 +172,20 @@ async fn recorder_on_only_some_shards_is_named() {
     shards.1.set_fault("with-recorder");
     until("the finding ends", async || !run(&proxy, "ctl status").await.1.contains("recorder")).await;
 }
+
+#[tokio::test]
+#[ignore = "needs Prosody and nginx: make test-all"]
+async fn status_counts_the_recorders_of_each_shard() {
+    let shards = Shards::start(OPEN, OPEN).await;
+    let proxy = shards.proxy("", true).await;
+    assert!(!run(&proxy, "ctl status").await.1.contains("RECORDERS"));
+
+    shards.0.set_fault("with-recorder with-second-recorder");
+    shards.1.set_fault("with-recorder");
+    until("the last column has the counts", async || {
+        let status = run(&proxy, "ctl status").await.1;
+        let rows = status.lines().skip_while(|line| !line.starts_with("SHARD")).take(3);
+        rows.filter_map(|row| row.split_whitespace().last()).eq(["RECORDERS", "2", "1"])
+    })
+    .await;
+}

@@ -61,9 +61,11 @@ module:add_timer(0, function()
         module:send(st.iq({ type = "error", id = "x", from = from, to = BREWERY .. "/focus" })
             :tag("conference-modify", request));
     end
-    if has("with-recorder") then
-        module:send(presence("jibri", false, "jibribrewery@internal.meet.test")
-            :tag("jibri-status", { xmlns = "http://jitsi.org/protocol/jibri" }));
+    for name, word in pairs({ jibri = "with-recorder", ["jibri-2"] = "with-second-recorder" }) do
+        if has(word) then
+            module:send(presence(name, false, "jibribrewery@internal.meet.test")
+                :tag("jibri-status", { xmlns = "http://jitsi.org/protocol/jibri" }));
+        end
     end
     module:send(presence("bridge", has("bridge-stopped")):add_child(stats));
     return 0.5;
