@@ -14,12 +14,21 @@ pub struct Pairing {
     /// Whether the machine is known to have the site's current accounts.
     pub is_current: bool,
     pub findings: Vec<PairingFinding>,
+    /// Whether the site has only this machine.
+    #[serde(default)]
+    pub is_alone: bool,
+    /// The files that lack an edit of `roompin-shard setup`.
+    #[serde(default)]
+    pub lost_edits: Vec<String>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PairingFinding {
     pub cause: String,
     pub cure: String,
+    /// Whether the machines' accounts differ, so that a deleted one may still work.
+    #[serde(default)]
+    pub is_critical: bool,
 }
 
 impl Pairing {
@@ -35,6 +44,7 @@ impl Pairing {
     fn without_service() -> Self {
         let cause = "the service that keeps the two machines equal is not running".into();
         let cure = "Run 'sudo systemctl start roompin-follow' there, and check its log.".into();
-        Self { is_current: false, findings: vec![PairingFinding { cause, cure }] }
+        let findings = vec![PairingFinding { cause, cure, is_critical: false }];
+        Self { is_current: false, findings, is_alone: false, lost_edits: Vec::new() }
     }
 }

@@ -224,12 +224,12 @@ impl ShardFacts<'_> {
 
     /// Returns whether the shard is one of two machines that `roompin-shard` keeps equal.
     pub(super) fn is_paired(&self) -> bool {
-        self.assessment.as_ref().is_some_and(|it| it.seen.pairing.is_some())
+        self.assessment.as_ref().is_some_and(|it| it.seen.pairing.as_ref().is_some_and(|it| !it.is_alone))
     }
 
     /// Returns whether `roompin-shard` has set up the shard.
     pub(super) fn has_package(&self) -> bool {
-        self.is_paired() || self.assessment.as_ref().is_some_and(|it| it.seen.bridge_id.is_some())
+        self.assessment.as_ref().is_some_and(|it| it.seen.pairing.is_some() || it.seen.bridge_id.is_some())
     }
 
     /// Returns the text for the shard's installation. Without evidence, that is taken to be the proxy's.

@@ -57,6 +57,7 @@ pub(super) fn check(
     }
     check_coverage(settings, facts, shard, found);
     found.extend(shard.seen.pairing.iter().flat_map(check_pairing));
+    found.extend(shard.seen.pairing.as_ref().and_then(check_edits));
 
     if let Some(health) = facts.health() {
         check_prosody(settings, facts, health, shard, found);
@@ -65,8 +66,17 @@ pub(super) fn check(
 
 fn check_pairing(pairing: &Pairing) -> impl Iterator<Item = Finding> {
     let delay = if pairing.is_current { Duration::ZERO } else { CATCH_UP_DELAY };
-    let finding = move |it: &PairingFinding| Warning.finding("shards_differ", &it.cause, &it.cure).after(delay);
+    let finding = move |it: &PairingFinding| {
+        let severity = if it.is_critical { Critical } else { Warning };
+        severity.finding("shards_differ", &it.cause, &it.cure).after(delay)
+    };
     pairing.findings.iter().take(MAX_PAIRING_FINDINGS).map(finding)
+}
+
+fn check_edits(pairing: &Pairing) -> Option<Finding> {
+    let paths = Some(&pairing.lost_edits).filter(|paths| !paths.is_empty())?;
+    let cause = format!("edits of 'roompin-shard setup' are missing in {}", paths.join(", "));
+    Some(Warning.finding("lost_edits", cause, "Run 'sudo roompin-shard setup' there."))
 }
 
 /// Returns the cure for a fault. If the shard module has found the cause, a restart alone would not help.

@@ -2,6 +2,7 @@
 //! blocks marked with `<!-- guide: NAME -->`. Most tests need root and the package, so `make test-package` runs them.
 
 mod internet;
+mod restore;
 mod text;
 mod two_machines;
 

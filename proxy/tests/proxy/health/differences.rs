@@ -106,6 +106,10 @@ async fn machine_without_the_current_accounts_gets_new_rooms_only_if_no_other_do
     until_status(&proxy, 1, "b: a change waits").await;
     assert_eq!(shards_of_new_rooms(&proxy, "current").await.len(), 2);
 
+    let finding = r#"{"cause": "the accounts differ", "cure": "Choose.", "is_critical": true}"#;
+    report(&shards.1, &format!(r#"{{"is_current": true, "findings": [{finding}]}}"#));
+    until_status(&proxy, 2, "b: the accounts differ").await;
+
     report(&shards.1, r#"{"is_current": false, "findings": []}"#);
     shards.0.nginx.kill();
     until_status(&proxy, 1, "remove its DNS record").await;

@@ -33,7 +33,7 @@ fn every_block_is_marked_and_used() {
     let unmarked: usize = exempt.into_iter().map(|start| GUIDE.matches(start).count()).sum();
     assert_eq!((markers.clone().count() + unmarked) * 2, GUIDE.matches("```").count());
 
-    let tests = concat!(include_str!("../guide.rs"), include_str!("two_machines.rs"));
+    let tests = concat!(include_str!("../guide.rs"), include_str!("restore.rs"), include_str!("two_machines.rs"));
     for name in markers {
         assert!(tests.contains(&format!("\"{name}\"")), "no test runs the block {name}");
     }

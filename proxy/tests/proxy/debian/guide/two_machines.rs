@@ -16,11 +16,11 @@ use crate::{
 
 /// Does with certbot what Jitsi's script does with acme.sh, which Debian 12 lacks.
 const INSTALLER: &str = "/usr/share/jitsi-meet/scripts/install-letsencrypt-cert.sh";
-const RENEW: &str = "certbot renew --force-renewal --no-random-sleep-on-renew";
+pub(super) const RENEW: &str = "certbot renew --force-renewal --no-random-sleep-on-renew";
 const FILES: &str = "find /etc/nginx /etc/prosody /etc/jitsi -type f ! -name 'meet.test.???' | sort | xargs sha256sum";
 const ACCOUNTS: &str = "/var/lib/prosody/meet%2etest/accounts";
 
-async fn server(number: u8, internet: &Internet) -> Machine {
+pub(super) async fn server(number: u8, internet: &Internet) -> Machine {
     let machine = shard(number).await;
     trust_authority(&machine, internet).await;
     machine.write("/etc/letsencrypt/cli.ini", &format!("server = {}\n", Internet::directory())).await;
@@ -43,7 +43,7 @@ async fn assert_renews(machine: &Machine, command: &str) {
 }
 
 /// Runs the guide's commands on the first machine, and carries the files that they copy to the second.
-async fn invite(first: &Machine, second: &Machine) {
+pub(super) async fn invite(first: &Machine, second: &Machine) {
     first.run(&format!("scp() {{ tar --create --file /root/sent \"${{@:1:$#-1}}\"; }}\n{}", blocks("invite"))).await;
     second.upload(&first.path("/root/sent"), "/root/sent");
     second.run("tar --extract --file /root/sent; [[ $(stat --format %a roompin-invitation.tgz) == 600 ]]").await;
@@ -58,7 +58,7 @@ async fn assert_changes_arrive(first: &Machine, second: &Machine) {
     let process = second.run(prosody).await;
 
     first.run(&format!("mv {ACCOUNTS}/{{ann,bob}}.dat; echo own >/usr/share/jitsi-meet/logo.svg")).await;
-    first.run("echo '-- Own' >>/etc/prosody/conf.avail/meet.test.cfg.lua").await;
+    first.run("echo '-- Own' >>/etc/prosody/conf.avail/meet.test.cfg.lua; systemctl restart prosody").await;
     assert_renews(first, RENEW).await;
 
     let expected = first.run(&state).await;
