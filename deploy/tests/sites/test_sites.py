@@ -187,6 +187,13 @@ class Compose(Fallback, Buffers, ComposeHost):
         script = "echo 'include nginx-custom/*.conf;' >>nginx/meet.conf; prepare_web; printenv NGINX_WORKER_CONNECTIONS"
         self.assertEqual(int(self.run_script(script)), 4 * 4096)
 
+    def test_nginx_starts_while_the_proxys_name_does_not_exist(self) -> None:
+        self.web_server.close()
+        for name in ("nginx/roompin-site.conf", "nginx/roompin-http.conf"):
+            self.write(name, self.read(name).replace(PROXY_CONTAINER, "roompin-of-test"))
+        self.start_nginx()
+        self.wait_for(200, self.url)
+
     def shard_header(self) -> str:
         command = [*hosts.CURL, "--fail", "--data", "<body/>", "--write-out", "%header{x-jitsi-shard}", self.url]
         return subprocess.check_output(command, text=True)
