@@ -15,6 +15,8 @@ local jicofo = module:require "roompin_jicofo";
 local join = module:require "roompin_join";
 ---@module "roompin_overlap"
 local overlap = module:require "roompin_overlap";
+---@module "roompin_pair"
+local pair = module:require "roompin_pair";
 ---@module "roompin_plugins"
 local plugins = module:require "roompin_plugins";
 ---@module "roompin_reconnect"
@@ -34,6 +36,7 @@ join.start(tracker, jicofo);
 overlap.start(tracker);
 plugins.start(tracker);
 restart.start(tracker);
+pair.start();
 
 --- Hooks the steps of a join, in the order in which they run. A step that returns true ends the event. The numbers in
 --- the comments are the priorities of Prosody's and Jitsi's own handlers.

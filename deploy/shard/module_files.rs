@@ -6,6 +6,7 @@
 
     files![
         "mod_roompin.lua",
+        "roompin_accounts.lib.lua",
         "roompin_crypto.lib.lua",
         "roompin_extras.lib.lua",
         "roompin_feed.lib.lua",
@@ -17,6 +18,7 @@
         "roompin_metadata.lib.lua",
         "roompin_overlap.lib.lua",
         "roompin_pacer.lib.lua",
+        "roompin_pair.lib.lua",
         "roompin_plugins.lib.lua",
         "roompin_reconnect.lib.lua",
         "roompin_recorders.lib.lua",

@@ -41,35 +41,59 @@ function crypto.read_keys(path)
     return keys;
 end
 
---- Decrypts a request. The key for the response depends on the request, so a response cannot be replayed.
+--- Returns a random nonce, followed by the ciphertext and its tag.
+---@param key string
+---@param text string
+---@return string
+local function seal(key, text)
+    local nonce = random.bytes(NONCE_BYTES);
+    local encryption = cipher.new("aes-256-gcm"):encrypt(key, nonce);
+    local ciphertext = encryption:final(text);
+
+    return nonce .. ciphertext .. encryption:getTag(TAG_BYTES);
+end
+
+---@param key string
+---@param message string
+---@return string?
+local function open(key, message)
+    if #message <= NONCE_BYTES + TAG_BYTES then return nil; end
+
+    local decryption = cipher.new("aes-256-gcm"):decrypt(key, message:sub(1, NONCE_BYTES));
+    decryption:setTag(message:sub(-TAG_BYTES));
+    return (decryption:final(message:sub(NONCE_BYTES + 1, -TAG_BYTES - 1)));
+end
+
+--- The key for the response depends on the request, so a response cannot be replayed.
+---@param key string
+---@param request string
+---@return string
+local function response_key_for(key, request)
+    return hashes.hmac_sha256(key, "roompin response" .. request:sub(1, NONCE_BYTES));
+end
+
+---@param key string
+---@param text string
+---@return string message
+---@return string response_key
+function crypto.seal_request(key, text)
+    local message = seal(hashes.hmac_sha256(key, "roompin request"), text);
+    return message, response_key_for(key, message);
+end
+
 ---@param keys string[]
 ---@param message string
 ---@return string? text
 ---@return string? response_key
 function crypto.open_request(keys, message)
-    if #message <= NONCE_BYTES + TAG_BYTES then return nil; end
-
-    local nonce = message:sub(1, NONCE_BYTES);
     for _, key in ipairs(keys) do
-        local decryption = cipher.new("aes-256-gcm"):decrypt(hashes.hmac_sha256(key, "roompin request"), nonce);
-        decryption:setTag(message:sub(-TAG_BYTES));
-
-        local text = decryption:final(message:sub(NONCE_BYTES + 1, -TAG_BYTES - 1));
-        if text then return text, hashes.hmac_sha256(key, "roompin response" .. nonce); end
+        local text = open(hashes.hmac_sha256(key, "roompin request"), message);
+        if text then return text, response_key_for(key, message); end
     end
     return nil;
 end
 
---- Returns a random nonce, followed by the ciphertext and its tag.
----@param response_key string
----@param text string
----@return string
-function crypto.seal_response(response_key, text)
-    local nonce = random.bytes(NONCE_BYTES);
-    local encryption = cipher.new("aes-256-gcm"):encrypt(response_key, nonce);
-    local ciphertext = encryption:final(text);
-
-    return nonce .. ciphertext .. encryption:getTag(TAG_BYTES);
-end
+crypto.seal_response = seal;
+crypto.open_response = open;
 
 return crypto;

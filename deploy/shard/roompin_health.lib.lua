@@ -113,29 +113,29 @@ local function find_brewery()
     return nil;
 end
 
---- Returns whether a Jibri has announced itself in an internal room. Those for SIP do not record.
+--- Counts the Jibris that have announced themselves in an internal room. Those for SIP do not record.
 ---@param room table
----@return boolean
-local function lists_recorder(room)
-    if jid.node(room.jid):find("sip") then return false; end
+---@return number
+local function recorders_in(room)
+    if jid.node(room.jid):find("sip") then return 0; end
 
+    local count = 0;
     for _, occupant in pairs(room._occupants) do
         local status = occupant:get_presence():child_with_name("jibri-status");
-        if status and rooms.is_service(occupant.bare_jid) then return true; end
+        if status and rooms.is_service(occupant.bare_jid) then count = count + 1; end
     end
-    return false;
+    return count;
 end
 
----@return boolean
-local function has_recorder()
+---@return number
+local function count_recorders()
+    local count = 0;
     for name, host in pairs(prosody.hosts) do
         if host.modules.muc and name:match("^internal[.-]") then
-            for room in host.modules.muc.live_rooms() do
-                if lists_recorder(room) then return true; end
-            end
+            for room in host.modules.muc.live_rooms() do count = count + recorders_in(room); end
         end
     end
-    return false;
+    return count;
 end
 
 ---@param occupant table
@@ -367,7 +367,7 @@ function health.check()
     return {
         jicofo = jicofo,
         bridges = counts,
-        has_recorder = has_recorder(),
+        recorders = count_recorders(),
         media = media.report(bridges),
         muc = module.host,
         authentication = configuration.authentication,

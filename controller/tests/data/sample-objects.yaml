@@ -574,6 +574,7 @@ metadata:
 apiVersion: v1
 data:
   mod_roompin.lua: (omitted)
+  roompin_accounts.lib.lua: (omitted)
   roompin_crypto.lib.lua: (omitted)
   roompin_extras.lib.lua: (omitted)
   roompin_feed.lib.lua: (omitted)
@@ -585,6 +586,7 @@ data:
   roompin_metadata.lib.lua: (omitted)
   roompin_overlap.lib.lua: (omitted)
   roompin_pacer.lib.lua: (omitted)
+  roompin_pair.lib.lua: (omitted)
   roompin_plugins.lib.lua: (omitted)
   roompin_reconnect.lib.lua: (omitted)
   roompin_recorders.lib.lua: (omitted)
@@ -698,7 +700,7 @@ apiVersion: apps/v1
 kind: Deployment
 metadata:
   annotations:
-    apps.jit.si/signalling-revision: 5af331a49203b0f7-bb01da6d007d8d18
+    apps.jit.si/signalling-revision: 5af331a49203b0f7-b1c5a0b2f40b0396
   labels:
     app.kubernetes.io/component: jicofo
     app.kubernetes.io/instance: jitsi-sample-0
@@ -738,7 +740,7 @@ spec:
         app.kubernetes.io/part-of: jitsi
         apps.jit.si/jitsi: jitsi-sample
         apps.jit.si/shard: jitsi-sample-0
-        apps.jit.si/signalling: 5af331a49203b0f7-bb01da6d007d8d18
+        apps.jit.si/signalling: 5af331a49203b0f7-b1c5a0b2f40b0396
     spec:
       affinity:
         podAffinity:
@@ -758,7 +760,7 @@ spec:
                 - key: apps.jit.si/signalling
                   operator: In
                   values:
-                  - 5af331a49203b0f7-bb01da6d007d8d18
+                  - 5af331a49203b0f7-b1c5a0b2f40b0396
               topologyKey: kubernetes.io/hostname
             weight: 100
         podAntiAffinity:
@@ -807,7 +809,7 @@ spec:
                 - key: apps.jit.si/signalling
                   operator: In
                   values:
-                  - 5af331a49203b0f7-bb01da6d007d8d18
+                  - 5af331a49203b0f7-b1c5a0b2f40b0396
               topologyKey: kubernetes.io/hostname
             weight: 10
           - podAffinityTerm:
@@ -824,7 +826,7 @@ spec:
                 - key: apps.jit.si/signalling
                   operator: In
                   values:
-                  - 5af331a49203b0f7-bb01da6d007d8d18
+                  - 5af331a49203b0f7-b1c5a0b2f40b0396
               topologyKey: topology.kubernetes.io/zone
             weight: 5
       automountServiceAccountToken: false
@@ -959,7 +961,7 @@ spec:
         app.kubernetes.io/part-of: jitsi
         apps.jit.si/jitsi: jitsi-sample
         apps.jit.si/shard: jitsi-sample-0
-        apps.jit.si/signalling: 5af331a49203b0f7-bb01da6d007d8d18
+        apps.jit.si/signalling: 5af331a49203b0f7-b1c5a0b2f40b0396
     spec:
       affinity:
         podAffinity:
@@ -979,7 +981,7 @@ spec:
                 - key: apps.jit.si/signalling
                   operator: In
                   values:
-                  - 5af331a49203b0f7-bb01da6d007d8d18
+                  - 5af331a49203b0f7-b1c5a0b2f40b0396
               topologyKey: kubernetes.io/hostname
             weight: 100
         podAntiAffinity:
@@ -1028,7 +1030,7 @@ spec:
                 - key: apps.jit.si/signalling
                   operator: In
                   values:
-                  - 5af331a49203b0f7-bb01da6d007d8d18
+                  - 5af331a49203b0f7-b1c5a0b2f40b0396
               topologyKey: kubernetes.io/hostname
             weight: 10
           - podAffinityTerm:
@@ -1045,7 +1047,7 @@ spec:
                 - key: apps.jit.si/signalling
                   operator: In
                   values:
-                  - 5af331a49203b0f7-bb01da6d007d8d18
+                  - 5af331a49203b0f7-b1c5a0b2f40b0396
               topologyKey: topology.kubernetes.io/zone
             weight: 5
       automountServiceAccountToken: false
@@ -3522,7 +3524,7 @@ spec:
             - key: apps.jit.si/signalling
               operator: In
               values:
-              - 5af331a49203b0f7-bb01da6d007d8d18
+              - 5af331a49203b0f7-b1c5a0b2f40b0396
           topologyKey: kubernetes.io/hostname
         weight: 20
     podAntiAffinity:
@@ -3767,7 +3769,7 @@ spec:
             - key: apps.jit.si/signalling
               operator: In
               values:
-              - 5af331a49203b0f7-bb01da6d007d8d18
+              - 5af331a49203b0f7-b1c5a0b2f40b0396
           topologyKey: kubernetes.io/hostname
         weight: 20
     podAntiAffinity:
@@ -4424,7 +4426,7 @@ apiVersion: apps/v1
 kind: StatefulSet
 metadata:
   annotations:
-    apps.jit.si/signalling-revision: 5af331a49203b0f7-bb01da6d007d8d18
+    apps.jit.si/signalling-revision: 5af331a49203b0f7-b1c5a0b2f40b0396
   labels:
     app.kubernetes.io/component: prosody
     app.kubernetes.io/instance: jitsi-sample-0
@@ -4453,7 +4455,7 @@ spec:
     metadata:
       annotations:
         apps.jit.si/env-checksum: 29b749e20ec657bb
-        apps.jit.si/module-checksum: b0b90edd4bce8c71
+        apps.jit.si/module-checksum: 766ec55aa1ff9cdd
         cluster-autoscaler.kubernetes.io/safe-to-evict: "false"
         karpenter.sh/do-not-disrupt: "true"
       labels:
@@ -4464,7 +4466,7 @@ spec:
         app.kubernetes.io/part-of: jitsi
         apps.jit.si/jitsi: jitsi-sample
         apps.jit.si/shard: jitsi-sample-0
-        apps.jit.si/signalling: 5af331a49203b0f7-bb01da6d007d8d18
+        apps.jit.si/signalling: 5af331a49203b0f7-b1c5a0b2f40b0396
     spec:
       affinity:
         podAffinity:
@@ -4484,7 +4486,7 @@ spec:
                 - key: apps.jit.si/signalling
                   operator: In
                   values:
-                  - 5af331a49203b0f7-bb01da6d007d8d18
+                  - 5af331a49203b0f7-b1c5a0b2f40b0396
               topologyKey: kubernetes.io/hostname
             weight: 100
         podAntiAffinity:
@@ -4533,7 +4535,7 @@ spec:
                 - key: apps.jit.si/signalling
                   operator: In
                   values:
-                  - 5af331a49203b0f7-bb01da6d007d8d18
+                  - 5af331a49203b0f7-b1c5a0b2f40b0396
               topologyKey: kubernetes.io/hostname
             weight: 10
           - podAffinityTerm:
@@ -4550,7 +4552,7 @@ spec:
                 - key: apps.jit.si/signalling
                   operator: In
                   values:
-                  - 5af331a49203b0f7-bb01da6d007d8d18
+                  - 5af331a49203b0f7-b1c5a0b2f40b0396
               topologyKey: topology.kubernetes.io/zone
             weight: 5
       automountServiceAccountToken: false

@@ -12,6 +12,7 @@ mod checker;
 mod client;
 mod fault;
 mod inspector;
+mod module_pairing;
 mod observation;
 mod obstacle;
 mod pairing;

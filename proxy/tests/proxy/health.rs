@@ -11,6 +11,7 @@ mod init;
 mod joins;
 mod meetings;
 mod new_site;
+mod pair;
 mod process;
 mod replicas;
 mod shard;
