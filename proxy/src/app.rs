@@ -8,6 +8,7 @@ mod components;
 mod file_check;
 mod haproxy;
 mod housekeeping;
+pub(crate) mod last_valid;
 mod main_loop;
 mod memory;
 mod metrics;
@@ -19,6 +20,7 @@ mod shutdown;
 mod start;
 
 use std::{
+    env,
     io::{self, Write},
     path::PathBuf,
     sync::Arc,
@@ -26,6 +28,7 @@ use std::{
 };
 
 use anyhow::Context;
+use proxy_api::reload::RefusedReload;
 use proxy_base::{
     liveness::TASKS,
     log::{self, LogHandle},
@@ -33,7 +36,6 @@ use proxy_base::{
 use proxy_config::{Advertise, Config};
 use proxy_http::workers;
 
-pub(crate) use self::notify::{FAILURE_PREFIX, failed as notify_failure};
 use self::{
     bind::{Base, Bound},
     main_loop::{MainLoop, StopReason},
@@ -41,6 +43,10 @@ use self::{
     reload::Reloader,
     shutdown::{GracefulShutdown, Signals},
     start::{Components, Serving},
+};
+pub(crate) use self::{
+    capacity::raise_file_limit,
+    notify::{FAILURE_PREFIX, failed as notify_failure},
 };
 use crate::upgrade::hand_over::HandOver;
 
@@ -51,6 +57,8 @@ pub(crate) struct Start {
     pub path: PathBuf,
     /// The validated configuration. Its warnings have already been printed.
     pub config: Config,
+    /// The file's errors, if `config` is its last valid version.
+    pub refused: Option<RefusedReload>,
     /// Address to advertise to other replicas. Overrides the configuration.
     pub advertise: Option<Advertise>,
     /// Whether to take over from the running process.
@@ -77,6 +85,11 @@ pub(crate) fn run(start: Start) -> bool {
     false
 }
 
+/// Returns the directory that systemd or the Compose file provides.
+fn state_directory() -> Option<PathBuf> {
+    env::split_paths(&env::var_os("STATE_DIRECTORY")?).find(|path| path.is_absolute())
+}
+
 fn run_until_stopped(start: Start, log: LogHandle) -> anyhow::Result<()> {
     let mut runtime = tokio::runtime::Builder::new_multi_thread();
     if start.config.threads > 0 {
@@ -96,12 +109,12 @@ fn run_until_stopped(start: Start, log: LogHandle) -> anyhow::Result<()> {
 
 async fn serve(mut start: Start, log: LogHandle) -> anyhow::Result<()> {
     let mut signals = Signals::listen()?;
-    capacity::raise_file_limit();
+    raise_file_limit();
     let capacity = capacity::fit(&mut start.config);
 
     let base = Base::new(&start.config)?;
     let mut bound = Bound::bind(&start, &base).await?;
-    let Start { path, config, .. } = start;
+    let Start { path, config, refused, .. } = start;
     let snapshots = bound.load_table(&config, &base).await?;
     let mut parts = Components::start(&path, &config, &base, bound, snapshots, capacity).await?;
 
@@ -120,6 +133,7 @@ async fn serve(mut start: Start, log: LogHandle) -> anyhow::Result<()> {
     let Serving { connections, ports, generation, close, shutting_down, close_idle } =
         parts.accept(&config, &base).await?;
     restrictions::record(&config).await;
+    last_valid::record(path.clone()).await;
     let Components {
         readiness,
         updates,
@@ -135,6 +149,7 @@ async fn serve(mut start: Start, log: LogHandle) -> anyhow::Result<()> {
         ..
     } = parts;
 
+    admin.state.set_refused_reload(refused.as_ref());
     let (file, state) = (path.clone(), admin.state.clone());
     tokio::spawn(TASKS.restarting("configuration check", move || file_check::run(file.clone(), state.clone())));
 

@@ -5,6 +5,7 @@ mod glibc_tunables;
 mod help;
 mod hints;
 mod init;
+mod link;
 mod shard_files;
 
 use std::{
@@ -15,6 +16,7 @@ use std::{
 };
 
 use clap::{Args, CommandFactory, Parser, Subcommand};
+use proxy_api::reload::RefusedReload;
 use proxy_base::{installation::Installation, log::StderrWriter};
 use proxy_config::{Advertise, Config, ConfigErrors, Loaded, Login, report_warnings};
 use proxy_routing::snapshot;
@@ -93,6 +95,9 @@ enum Command {
         /// Output directory, which must exist.
         directory: PathBuf,
     },
+    /// Pass the other hosts' connections from the private address to the ports of a Compose project.
+    #[command(hide = true)]
+    Link(link::Link),
     /// Print a shell completion script: source <(roompin-proxy completions bash).
     Completions {
         /// Shell to generate the script for.
@@ -195,31 +200,15 @@ fn dispatch(
         Command::ShardFiles { directory } => {
             return report_write(shard_files::write(&directory), "the shard's files", err);
         }
+        Command::Link(args) => return link::run(args, err),
         Command::Completions { shell } => {
             let _ = out.write_all(hints::completions(shell, &mut Cli::command()).as_bytes());
             return ExitCode::SUCCESS;
         }
     };
 
-    let Loaded { config, warnings, systemd_defaults } = match Config::load(&file) {
-        Ok(loaded) => loaded,
-        Err(errors) => {
-            let _ = report_errors(&errors, err);
-            if matches!(task, Task::Run { upgrade: false, .. }) {
-                app::notify_failure(&errors.to_string());
-            }
-            if file == Path::new(DEFAULT_CONFIG) && !file.exists() {
-                let _ = writeln!(
-                    err,
-                    "create it with 'roompin-proxy init', or name another file with --config or ROOMPIN_CONFIG"
-                );
-            }
-            if matches!(task, Task::Upgrade { .. }) {
-                let _ =
-                    writeln!(err, "upgrade failed, the old process keeps serving; fix the configuration and try again");
-            }
-            return ExitCode::from(EXIT_USAGE);
-        }
+    let Some((Loaded { config, warnings, systemd_defaults }, refused)) = load(&file, &task, err) else {
+        return ExitCode::from(EXIT_USAGE);
     };
     let _ = report_warnings(&file, &warnings, err);
 
@@ -255,8 +244,33 @@ fn dispatch(
                 ExitCode::from(EXIT_UNAVAILABLE)
             }
         },
-        Task::Run { advertise, upgrade } => serve(Start { path: file, config, advertise, upgrade }),
+        Task::Run { advertise, upgrade } => serve(Start { path: file, config, refused, advertise, upgrade }),
     }
+}
+
+/// Loads the configuration, and prints its errors. If it returns an earlier version instead, it also returns them.
+fn load(file: &Path, task: &Task, err: &mut impl Write) -> Option<(Loaded, Option<RefusedReload>)> {
+    let errors = match Config::load(file) {
+        Ok(loaded) => return Some((loaded, None)),
+        Err(errors) => errors,
+    };
+    let _ = report_errors(&errors, err);
+
+    if matches!(task, Task::Run { upgrade: false, .. }) {
+        if let Some((loaded, refused)) = app::last_valid::load(file, &errors) {
+            let _ = writeln!(err, "starting with the last valid configuration");
+            return Some((loaded, Some(refused)));
+        }
+        app::notify_failure(&errors.to_string());
+    }
+    if file == Path::new(DEFAULT_CONFIG) && !file.exists() {
+        let _ =
+            writeln!(err, "create it with 'roompin-proxy init', or name another file with --config or ROOMPIN_CONFIG");
+    }
+    if matches!(task, Task::Upgrade { .. }) {
+        let _ = writeln!(err, "upgrade failed, the old process keeps serving; fix the configuration and try again");
+    }
+    None
 }
 
 /// Writes the part of `check`'s summary that concerns meetings.

@@ -37,7 +37,7 @@ pub(super) fn check_room_for_upgrade(pins: usize, has_old_process: bool) -> Resu
 }
 
 /// Raises the soft limit on open files to the hard limit.
-pub(super) fn raise_file_limit() {
+pub(crate) fn raise_file_limit() {
     let limit = getrlimit(Resource::Nofile);
     let wanted = Rlimit { current: limit.maximum, maximum: limit.maximum };
     if let Err(error) = setrlimit(Resource::Nofile, wanted) {

@@ -245,6 +245,7 @@ impl Reloader {
         }
 
         super::restrictions::record(&new).await;
+        super::last_valid::record(self.path.clone()).await;
         self.config = new;
     }
 }

@@ -2,7 +2,7 @@
 //!
 //! While the proxy is down, nginx on a single Debian or Compose host serves Jitsi directly, unless this file exists.
 
-use std::{env, fs, io, path::Path};
+use std::{fs, io, path::Path};
 
 use proxy_base::liveness::TASKS;
 use proxy_config::{Config, Route, RouteAction};
@@ -11,8 +11,7 @@ const FILE: &str = "restricted";
 
 /// Creates or deletes the file for a configuration that has taken effect.
 pub(super) async fn record(config: &Config) {
-    let directories = env::var_os("STATE_DIRECTORY").unwrap_or_default();
-    let Some(directory) = env::split_paths(&directories).find(|path| path.is_absolute()) else { return };
+    let Some(directory) = super::state_directory() else { return };
 
     let path = directory.join(FILE);
     let is_restricted = is_restricted(config);

@@ -7,6 +7,7 @@ mod command_line;
 mod dns_answers;
 mod dns_shards;
 mod freebind;
+mod link;
 mod log;
 mod lost_shard;
 mod metrics;

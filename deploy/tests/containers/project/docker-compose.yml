@@ -14,6 +14,7 @@ x-jitsi: &jitsi
     JVB_BREWERY_MUC: jvbbrewery
     JVB_MUC_NICKNAME: bridge
     JVB_PORT: 10000
+    ENABLE_AUTH:
     ENABLE_HTTP_REDIRECT:
     ENABLE_LETSENCRYPT:
 
@@ -29,8 +30,8 @@ services:
   prosody:
     <<: *jitsi
     image: stubs.invalid/prosody:1
-    tmpfs: ["/run:mode=1777", "/var/lib/prosody:mode=1777"]
-    volumes: ["./prosody-init:/init"]
+    tmpfs: ["/run:mode=1777"]
+    volumes: ["./prosody-init:/init", "./prosodyctl:/usr/bin/prosodyctl", "${CONFIG}/storage/prosody:/var/lib/prosody"]
   jicofo:
     <<: *jitsi
     image: stubs.invalid/jicofo:1

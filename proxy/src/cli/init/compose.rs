@@ -3,6 +3,7 @@
 //! The project is read as Compose has merged it, so it does not matter which of its files holds a setting. Jitsi's
 //! containers get `deploy/compose/start` as their entry point, which does the rest each time that they start.
 
+mod activation;
 mod directory;
 mod project;
 mod text;
@@ -38,11 +39,22 @@ pub(super) fn initialise(options: &Init, path: &Path, out: &mut impl Write) -> R
     let pair = pair(options).map_err(InitError::Usage)?;
     let project = Project::parse(&read_input()?).map_err(InitError::Usage)?;
     let options = &Init { site: project.site(&options.site), ..options.clone() };
-    let mut directory = Directory::open(path)?;
+    let mut directory = Directory::open(path, &project)?;
 
     let mut obstacles = project.obstacles(pair.is_some());
     if !options.site.path.is_empty() {
         obstacles.push("A site below a path is not supported. Give Jitsi a domain of its own.".into());
+    }
+    if let Some(pair) = pair
+        && let (Some(copied), Some(own)) = (directory.copied_config(pair)?, project.config_directory())
+        && copied != own
+    {
+        obstacles.push(format!(
+            "Jitsi's CONFIG is {own} on this host, but the copy from {} is in {copied}. Set CONFIG={copied} in .env. \
+             If you have moved the copy, delete {} instead.",
+            pair.other,
+            directory::PEER
+        ));
     }
     if !obstacles.is_empty() {
         return Err(InitError::Usage(obstacles.join("\n")));
@@ -59,16 +71,20 @@ pub(super) fn initialise(options: &Init, path: &Path, out: &mut impl Write) -> R
     }
 
     if pair.is_some() && project.has_local_gateway() {
-        directory.add_variables(&text::gateway_variables(&project, &options.site.authority()))?;
+        let variables = text::gateway_variables(&project, &options.site.authority());
+        directory.add_variables(&variables)?;
+        if !directory.has_own_env() {
+            let _ = write!(report, "First add these lines to the file that you name with --env-file:{variables}");
+        }
         report +=
             "Jigasi's calls will pass through the proxy. The next commands restart Jigasi, which ends its calls.\n";
     }
-    directory.write(&configuration, &text::override_file(&project, pair), options.credentials_file.as_deref())?;
+    directory.write(&project, pair, &configuration, options.credentials_file.as_deref())?;
 
     for note in project.notes() {
         let _ = writeln!(report, "Note: {note}");
     }
-    report += &text::next_steps(&project, existing.is_none());
+    report += &text::next_steps(&project, existing.is_none(), directory.has_own_env());
     let _ = write!(out, "{}", common::manual::with_urls(&report));
     Ok(())
 }

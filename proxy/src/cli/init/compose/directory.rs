@@ -6,59 +6,86 @@
 use std::{
     fs::{self, File, Permissions},
     io::{self, Write},
+    net::Ipv4Addr,
     os::unix::fs::{MetadataExt, PermissionsExt, chown},
     path::{Path, PathBuf},
 };
 
 use common::{atomic_file::replace, text};
 use proxy_config::new_site::{self, Key};
+use serde::{Deserialize, Serialize};
 
-use super::CREDENTIALS_FILE;
+use super::{CREDENTIALS_FILE, Pair, Project, activation};
 use crate::cli::init::InitError;
 
 pub(super) const CONFIGURATION: &str = "roompin/proxy/roompin.yaml";
-const OVERRIDE: &str = "roompin.yml";
+pub(super) const OVERRIDE: &str = "roompin.yml";
+pub(super) const PEER: &str = "roompin/shard/peer.json";
+/// The Compose files that the operator can add to `COMPOSE_FILE`.
+const OPTIONAL_FILES: [(&str, &str); 2] = [
+    ("roompin/turn.yml", include_str!("../../../../../deploy/compose/turn.yml")),
+    ("roompin/xmpp.yml", include_str!("../../../../../deploy/compose/xmpp.yml")),
+];
 /// The group of the image's user.
 const PROXY_GROUP: u32 = 65532;
 
-/// The files that Compose reads by itself, in its order of preference.
-const MAIN_FILES: [&str; 4] = ["compose.yaml", "compose.yml", "docker-compose.yml", "docker-compose.yaml"];
-const OVERRIDE_FILES: [&str; 4] =
-    ["compose.override.yml", "compose.override.yaml", "docker-compose.override.yml", "docker-compose.override.yaml"];
+/// Describes one of two hosts. The shard module reads it, and exchanges the accounts while it exists.
+#[derive(Deserialize, Serialize)]
+struct PeerFile {
+    /// The other host's Prosody.
+    url: String,
+    is_first: bool,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    credentials: Option<String>,
+    /// This host's address and Jitsi's `CONFIG`, which a copy of the directory takes to the other host.
+    address: Ipv4Addr,
+    config: Option<String>,
+}
 
 pub(super) struct Directory {
     path: PathBuf,
     owner: u32,
     group: u32,
-    /// The lines that `.env` still lacks.
-    activation: String,
+    /// The lines that `.env` still lacks, or `None` if that file is not Jitsi's.
+    activation: Option<String>,
 }
 
 impl Directory {
-    pub(super) fn open(path: &Path) -> Result<Self, InitError> {
+    pub(super) fn open(path: &Path, project: &Project) -> Result<Self, InitError> {
         let metadata = path.metadata().map_err(|error| failure(path, &error))?;
-        let mut this =
-            Self { path: path.into(), owner: metadata.uid(), group: metadata.gid(), activation: String::new() };
+        let mut this = Self { path: path.into(), owner: metadata.uid(), group: metadata.gid(), activation: None };
 
-        let existing = |names: [&'static str; 4]| names.into_iter().find(|name| path.join(name).exists());
-        let files: Vec<_> = [existing(MAIN_FILES), existing(OVERRIDE_FILES)].into_iter().flatten().collect();
         let env = this.read(".env")?.unwrap_or_default();
+        let read = |name: &str| Some(String::from_utf8_lossy(&fs::read(path.join(name)).ok()?).into_owned());
+        this.activation = activation::lines(&env, [&project.web, &project.prosody], read);
 
-        this.activation = activation(&env, &files).ok_or_else(|| {
-            InitError::Usage(format!(
-                "{} has no docker-compose.yml. Mount Jitsi's directory there, or name its files with COMPOSE_FILE in .env.",
-                path.display()
-            ))
-        })?;
+        let mut entries = fs::read_dir(path).map_err(|error| failure(path, &error))?.flatten();
+        let has_files = entries.any(|entry| entry.path().extension().is_some_and(|it| it == "yml" || it == "yaml"));
+        if this.activation.is_none() && !has_files {
+            let text = format!("{} has no Compose file. Mount Jitsi's directory there.", path.display());
+            return Err(InitError::Usage(text));
+        }
         Ok(this)
     }
 
-    /// Makes [`Self::write`] append these lines to `.env`, unless they are there already.
+    /// Returns whether Compose will read the override file without options.
+    pub(super) fn has_own_env(&self) -> bool {
+        self.activation.is_some()
+    }
+
+    /// Makes [`Self::write`] append these lines to Jitsi's `.env`, unless they are there already.
     pub(super) fn add_variables(&mut self, lines: &str) -> Result<(), InitError> {
-        if !self.read(".env")?.is_some_and(|env| env.contains(lines)) {
-            self.activation += lines;
+        let env = self.read(".env")?.unwrap_or_default();
+        if let Some(activation) = self.activation.as_mut().filter(|_| !env.contains(lines)) {
+            *activation += lines;
         }
         Ok(())
+    }
+
+    /// Returns the other host's `CONFIG`, if this directory is a fresh copy from there.
+    pub(super) fn copied_config(&self, pair: Pair) -> Result<Option<String>, InitError> {
+        let host = self.read(PEER)?.and_then(|text| serde_json::from_str::<PeerFile>(&text).ok());
+        Ok(host.filter(|host| host.address == pair.other).and_then(|host| host.config))
     }
 
     pub(super) fn configuration(&self) -> Result<Option<String>, InitError> {
@@ -72,8 +99,9 @@ impl Directory {
     /// Keeps the existing keys. Compose takes no notice of the files until the last step.
     pub(super) fn write(
         &self,
+        project: &Project,
+        pair: Option<Pair>,
         configuration: &str,
-        services: &str,
         credentials: Option<&str>,
     ) -> Result<(), InitError> {
         for (name, mode) in
@@ -105,17 +133,37 @@ impl Directory {
                 format!("# The container's entry point writes this file.\ninclude /tmp/roompin-{name}*.conf;\n");
             self.put(&format!("roompin/nginx/{name}.conf"), &include, 0o644)?;
         }
-        self.put("roompin/.gitignore", "*.key\ncredentials\n", 0o644)?;
+        for (name, text) in OPTIONAL_FILES {
+            self.put(name, text, 0o644)?;
+        }
+        self.put("roompin/.gitignore", "*.key\ncredentials\npeer.json\n", 0o644)?;
+        self.write_peer(project, pair)?;
         self.put(CONFIGURATION, configuration, 0o644)?;
-        self.put(OVERRIDE, services, 0o644)?;
+        self.put(OVERRIDE, super::text::override_file(project, pair), 0o644)?;
 
+        let Some(activation) = &self.activation else { return Ok(()) };
         let env = self.path.join(".env");
         if !env.exists() && !env.is_symlink() {
             self.put(".env", "", 0o644)?;
         }
-        let appended =
-            File::options().append(true).open(&env).and_then(|mut it| it.write_all(self.activation.as_bytes()));
+        let appended = File::options().append(true).open(&env).and_then(|mut it| it.write_all(activation.as_bytes()));
         appended.map_err(|error| failure(&env, &error))
+    }
+
+    fn write_peer(&self, project: &Project, pair: Option<Pair>) -> Result<(), InitError> {
+        let path = self.path.join(PEER);
+        let Some(Pair { own, other, is_first }) = pair else {
+            return if path.exists() { fs::remove_file(&path).map_err(|error| failure(&path, &error)) } else { Ok(()) };
+        };
+
+        let file = PeerFile {
+            url: format!("http://{other}:8481/http-bind"),
+            is_first,
+            credentials: self.read(&format!("roompin/proxy/{CREDENTIALS_FILE}"))?.map(|text| text.trim().into()),
+            address: own,
+            config: project.config_directory().map(String::from),
+        };
+        self.put(PEER, serde_json::to_vec(&file).map_err(|error| failure(&path, &error.into()))?, 0o644)
     }
 
     /// Creates the key if it does not exist, and returns it. An existing key need not be text.
@@ -159,23 +207,6 @@ impl Directory {
         chown(path, Some(self.owner), Some(if mode == 0o640 { PROXY_GROUP } else { self.group }))?;
         fs::set_permissions(path, Permissions::from_mode(mode))
     }
-}
-
-/// Returns the lines with which `.env` makes Compose read the override last. `files` are those that it reads by itself.
-pub(super) fn activation(env: &str, files: &[&str]) -> Option<String> {
-    let is_list = |line: &&str| {
-        let name = line.split(['=', ':']).next().unwrap_or_default();
-        name.split_whitespace().last() == Some("COMPOSE_FILE") && !name.contains('#')
-    };
-
-    let list = match env.lines().rfind(is_list) {
-        Some(line) if line.contains(OVERRIDE) => return Some(String::new()),
-        Some(_) if env.contains("COMPOSE_PATH_SEPARATOR") => "${COMPOSE_FILE}${COMPOSE_PATH_SEPARATOR:-:}".into(),
-        Some(_) => "${COMPOSE_FILE}:".into(),
-        None if files.is_empty() => return None,
-        None => files.join(":") + ":",
-    };
-    Some(format!("\n# Compose reads only these files. Keep {OVERRIDE} last.\nCOMPOSE_FILE={list}{OVERRIDE}\n"))
 }
 
 fn failure(path: &Path, error: &io::Error) -> InitError {

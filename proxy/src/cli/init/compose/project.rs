@@ -8,9 +8,10 @@ use super::GUIDE;
 use crate::cli::init::args::SiteName;
 
 /// The services that the override file adds.
-const OWN_SERVICES: [&str; 2] = ["roompin", "roompin-files"];
+const OWN_SERVICES: [&str; 3] = ["roompin", "roompin-files", "roompin-link"];
 /// The variables with the URLs of services whose users must all reach the same instance.
 const SHARED_SERVICES: [&str; 2] = ["ETHERPAD_URL_BASE", "WHITEBOARD_COLLAB_SERVER_URL_BASE"];
+const JITSI_COMPONENTS: [&str; 6] = ["web", "prosody", "jicofo", "jvb", "jibri", "jigasi"];
 const XMPP_PATHS: [&str; 2] = ["xmpp-websocket", "http-bind"];
 const PROSODY_HTTP_PORT: u16 = 5280;
 
@@ -26,6 +27,7 @@ struct Service {
     image: String,
     container_name: String,
     entrypoint: Option<Vec<String>>,
+    command: Option<Vec<String>>,
     environment: BTreeMap<String, Option<String>>,
     labels: BTreeMap<String, String>,
     networks: BTreeMap<String, Option<Attachment>>,
@@ -44,11 +46,14 @@ struct Attachment {
 struct Port {
     target: u16,
     published: String,
+    protocol: String,
 }
 
 #[derive(Debug, Default, Deserialize)]
 #[serde(default)]
 struct Mount {
+    r#type: String,
+    source: String,
     target: String,
     read_only: bool,
 }
@@ -69,6 +74,22 @@ impl Service {
 
     fn has_jitsi_variables(&self) -> bool {
         self.environment.contains_key("XMPP_DOMAIN") || self.environment.contains_key("PUBLIC_URL")
+    }
+
+    /// Returns whether the override file has added the service.
+    fn is_own(&self) -> bool {
+        self.volumes.iter().any(|it| it.target == "/var/lib/roompin")
+            || self.command.iter().flatten().next().is_some_and(|word| word == "link")
+    }
+
+    /// Returns whether the service can receive the clients' requests.
+    fn may_be_front(&self, name: &str) -> bool {
+        let is_jitsi = JITSI_COMPONENTS.iter().any(|component| self.is_component(name, component));
+        let is_web_server = ["nginx", "caddy", "haproxy", "httpd", "apache"].iter().any(|it| self.image.contains(it));
+
+        !is_jitsi
+            && !name.starts_with("roompin")
+            && (is_web_server || self.ports.iter().any(|port| port.protocol != "udp"))
     }
 
     fn responds_to(&self, host: &str) -> bool {
@@ -127,6 +148,12 @@ impl Project {
         port.map_or("80", |port| &port.published)
     }
 
+    /// Returns the host's directory with Jitsi's settings and data, which `.env` calls `CONFIG`.
+    pub(super) fn config_directory(&self) -> Option<&str> {
+        let mount = self.services[&self.web].volumes.iter().find(|it| it.r#type == "bind" && it.target == "/config")?;
+        mount.source.strip_suffix("/web")
+    }
+
     /// Returns what would break, each with its cure.
     pub(super) fn obstacles(&self, is_pair: bool) -> Vec<String> {
         let (web, prosody) = (&self.services[&self.web], &self.services[&self.prosody]);
@@ -163,7 +190,7 @@ impl Project {
         }
 
         for name in OWN_SERVICES {
-            if self.services.get(name).is_some_and(|it| !it.volumes.iter().any(|it| it.target == "/var/lib/roompin")) {
+            if self.services.get(name).is_some_and(|it| !it.is_own()) {
                 found.push(format!("The project already has a service {name}. Rename or remove it."));
             }
         }
@@ -184,12 +211,20 @@ impl Project {
         let (web, prosody) = (&self.services[&self.web], &self.services[&self.prosody]);
         let mut notes = Vec::new();
 
-        let has_own_network = prosody.networks.len() > 1;
-        if has_own_network || prosody.ports.iter().any(|port| port.target == PROSODY_HTTP_PORT) {
+        let reaches_prosody = |it: &Service| it.networks.keys().any(|name| prosody.networks.contains_key(name));
+        let fronts = self.services.iter().filter(|(name, it)| it.may_be_front(name) && reaches_prosody(it));
+        let mut fronts: Vec<_> = fronts.map(|(name, _)| format!("the service {name}")).collect();
+        if prosody.networks.len() > 1 || prosody.ports.iter().any(|port| port.target == PROSODY_HTTP_PORT) {
+            fronts.push("a web server outside this project".into());
+        }
+
+        if !fronts.is_empty() {
             notes.push(format!(
-                "Other programs can reach {}. If your front sends /xmpp-websocket or /http-bind there, send them to \
-                 {} instead. Otherwise, pages still reload, and two hosts split meetings.",
-                self.prosody, self.web
+                "If {} sends /xmpp-websocket or /http-bind to {}, send them to {} instead. Otherwise, no call passes \
+                 the proxy, so pages still reload, and two hosts split meetings.",
+                fronts.join(" or "),
+                self.prosody,
+                self.web
             ));
         }
         if web.volumes.iter().any(|mount| ["/defaults", "/defaults/meet.conf"].contains(&mount.target.as_str())) {

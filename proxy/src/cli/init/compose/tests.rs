@@ -1,10 +1,12 @@
 use clap::Parser;
 use serde_json::{Value, json};
 
-use super::{directory::activation, *};
+use super::*;
 use crate::cli::init::args::SiteName;
 
 const PAIR: Pair = Pair { own: Ipv4Addr::new(10, 0, 0, 12), other: Ipv4Addr::new(10, 0, 0, 11), is_first: false };
+
+const JITSI: &str = "services:\n  web:\n    image: jitsi/web\n  'prosody': {image: jitsi/prosody}\n";
 
 /// Returns Jitsi's project, in which `changes` replace the fields of services.
 fn project(changes: &Value) -> Result<Project, String> {
@@ -120,8 +122,11 @@ fn gateway_without_a_url_of_its_own_is_sent_through_the_proxy() {
 }
 
 #[test]
-fn override_follows_the_files_that_compose_has_read_so_far() {
-    let usual = ["docker-compose.yml", "docker-compose.override.yml"];
+fn override_follows_the_files_that_compose_reads_if_they_define_jitsi() {
+    let usual = [("docker-compose.yml", JITSI), ("docker-compose.override.yml", "")];
+    let named = [("a.yml", JITSI)];
+    let beside = [("docker-compose.yml", "services:\n  web:\n#  prosody:\n"), ("a.yml", JITSI)];
+    let extended = Some("COMPOSE_FILE=${COMPOSE_FILE}:roompin.yml");
 
     for (env, files, expected) in [
         (
@@ -129,13 +134,51 @@ fn override_follows_the_files_that_compose_has_read_so_far() {
             &usual[..],
             Some("COMPOSE_FILE=docker-compose.yml:docker-compose.override.yml:roompin.yml"),
         ),
-        ("export COMPOSE_FILE = a.yml\r\n", &[], Some("COMPOSE_FILE=${COMPOSE_FILE}:roompin.yml")),
+        ("export COMPOSE_FILE = a.yml\r\n", &named, extended),
+        ("COMPOSE_FILE='/srv/jitsi/a.yml'\nCOMPOSE_FILE=${COMPOSE_FILE}:b.yml", &beside, extended),
         ("COMPOSE_FILE=a.yml:roompin.yml", &usual, Some("")),
-        ("TZ=UTC", &[], None),
+        ("COMPOSE_FILE=a.yml:roompin.yml\nCOMPOSE_FILE=${COMPOSE_FILE}:roompin/turn.yml", &named, Some("")),
+        ("TZ=UTC", &named, None),
+        ("TZ=UTC", &beside, None),
+        ("COMPOSE_FILE=docker-compose.yml # Not a.yml", &beside, None),
     ] {
-        let lines = activation(env, files);
+        let read = |name: &str| files.iter().find(|(own, _)| *own == name).map(|(_, text)| (*text).to_owned());
+        let lines = activation::lines(env, ["web", "prosody"], read);
         assert_eq!(lines.as_deref().map(|it| it.lines().last().unwrap_or_default()), expected, "{env}");
     }
+}
+
+#[test]
+fn front_that_can_reach_prosody_is_named() {
+    let (network, published) = (json!({"meet.jitsi": null}), json!([{"target": 443, "protocol": "tcp"}]));
+
+    for (changes, expected) in [
+        (json!({"front": {"image": "own", "networks": network, "ports": published}}), true),
+        (json!({"front": {"image": "nginx:stable", "networks": network}}), true),
+        (json!({"front": {"image": "nginx", "networks": {"other": null}, "ports": published}}), false),
+        (json!({"jicofo": {"image": "jitsi/jicofo", "networks": network, "ports": published}}), false),
+        (json!({"roompin-turn": {"image": "coturn", "networks": network, "ports": published}}), false),
+    ] {
+        let notes = project(&changes).unwrap().notes().concat();
+        assert_eq!(notes.starts_with("If the service front sends /xmpp-websocket"), expected, "{changes}");
+        assert_eq!(notes.is_empty(), !expected, "{changes}");
+    }
+}
+
+#[test]
+fn copy_of_the_directory_names_the_config_of_the_other_host() {
+    let mount = json!([{"type": "bind", "source": "/home/ann/.jitsi-meet-cfg/web", "target": "/config"}]);
+    let project = project(&json!({"web": {"volumes": mount}})).unwrap();
+    let path = tempfile::tempdir().unwrap();
+    std::fs::write(path.path().join("compose.yml"), JITSI).unwrap();
+    std::fs::create_dir_all(path.path().join("roompin/shard")).unwrap();
+
+    let peer = r#"{"url": "", "is_first": true, "address": "10.0.0.11", "config": "/home/ann/.jitsi-meet-cfg"}"#;
+    std::fs::write(path.path().join(directory::PEER), peer).unwrap();
+    let directory = Directory::open(path.path(), &project).unwrap();
+
+    assert_eq!(directory.copied_config(PAIR).unwrap().as_deref(), project.config_directory());
+    assert_eq!(directory.copied_config(Pair { own: PAIR.other, other: PAIR.own, is_first: true }).unwrap(), None);
 }
 
 /// `init` writes the configuration again, so a byte that it misread would be lost.
@@ -145,7 +188,9 @@ fn existing_files_are_decoded_or_refused() {
     let configuration = path.path().join(directory::CONFIGURATION);
     std::fs::create_dir_all(configuration.parent().unwrap()).unwrap();
     std::fs::write(path.path().join(".env"), "\u{feff}COMPOSE_FILE=a.yml\n").unwrap();
-    let directory = Directory::open(path.path()).unwrap();
+    std::fs::write(path.path().join("a.yml"), JITSI).unwrap();
+    let directory = Directory::open(path.path(), &project(&json!({})).unwrap()).unwrap();
+    assert!(directory.has_own_env());
 
     std::fs::write(&configuration, b"\xff\xfe#\0\xe9\0").unwrap();
     assert_eq!(directory.configuration().unwrap().unwrap(), "#é");

@@ -1,25 +1,39 @@
 //! The text of the override file and of the configuration. The ports are also in `deploy/compose/start`.
 
+use std::net::{Ipv4Addr, SocketAddrV4};
+
 use super::{Pair, Project, directory::CONFIGURATION};
 use crate::cli::init::template::{HEADER, scalar};
 
 const BEGIN: &str = "# BEGIN hosts. 'roompin-proxy init' replaces these lines.";
 const END: &str = "# END hosts";
 
-pub(super) fn next_steps(project: &Project, is_first_run: bool) -> String {
+pub(super) fn next_steps(project: &Project, is_first_run: bool, has_own_env: bool) -> String {
+    let (activation, compose) = if has_own_env {
+        (
+            "COMPOSE_FILE in .env names that file.\n\
+             If you start Jitsi with -f or --env-file, add '-f roompin.yml' after the other files in every command.",
+            "docker compose",
+        )
+    } else {
+        (
+            ".env is unchanged, because its Compose files do not define Jitsi.\n\
+             From now on, add '-f roompin.yml' to every command. OPTIONS stands for Jitsi's usual -f and --env-file.",
+            "docker compose OPTIONS -f roompin.yml",
+        )
+    };
     let (effect, first_command) = if is_first_run {
         // Otherwise, the proxy's container would take the address of one of those that are replaced.
-        ("interrupt running meetings once", format!("docker compose up --detach {} && ", project.web))
+        ("interrupt running meetings once", format!("{compose} up --detach {} && ", project.web))
     } else {
         ("keep calls running", String::new())
     };
 
     format!(
-        "Wrote roompin.yml and the directory roompin. COMPOSE_FILE in .env names that file.\n\
-         If you start Jitsi with -f, add '-f roompin.yml' after the other files in every command.\n\n\
+        "Wrote roompin.yml and the directory roompin. {activation}\n\n\
          The containers have not changed yet. The next commands {effect}.\n  \
-         {first_command}docker compose up --detach\n  \
-         docker compose exec roompin roompin-proxy ctl status --wait\n\
+         {first_command}{compose} up --detach\n  \
+         {compose} exec roompin roompin-proxy ctl status --wait\n\
          If an nginx in another container forwards to {}, reload it then, because the address can change.\n",
         project.web
     )
@@ -78,20 +92,38 @@ fn hosts(project: &Project, pair: Option<Pair>, was_first: bool) -> String {
     )
 }
 
+/// Returns the service that passes the `clients`' connections from the private address to the same ports of 127.0.0.1.
+fn link_service(own: Ipv4Addr, clients: &[SocketAddrV4]) -> String {
+    let clients: Vec<_> = clients.iter().map(|client| format!("\"{client}\"")).collect();
+
+    format!(
+        r"
+  # Opens the ports on the private address. Unlike Docker, it can do so before that address exists.
+  roompin-link:
+    <<: *roompin
+    command: [link, --address, {own}, {}]
+    restart: ${{RESTART_POLICY:-unless-stopped}}
+    network_mode: host
+",
+        clients.join(", ")
+    )
+}
+
 pub(super) fn override_file(project: &Project, pair: Option<Pair>) -> String {
     let [web, prosody, network] = [&project.web, &project.prosody, &project.network].map(|name| scalar(name));
     let [proxy_alias, shard_alias] = ["roompin", "roompin-shard"].map(|name| project.alias(name));
 
     // The label makes Compose replace the proxy's container if only the other host's address changes.
-    let (proxy_settings, web_settings) = match pair {
+    let (proxy_settings, web_settings, link) = match pair {
         None => Default::default(),
         Some(Pair { own, other, .. }) => (
-            format!("      roompin.peer: {other}\n    ports: [\"{own}:7946:7946\"]\n"),
+            format!("      roompin.peer: {other}\n    ports: [\"127.0.0.1:7946:7946\"]\n"),
             format!(
                 "      ROOMPIN_PEER: {other}\n      ROOMPIN_HTTP_PORT: {:?}\n    \
-                 ports: [\"{own}:8480:8480\", \"{own}:8481:8481\"]\n",
+                 ports: [\"127.0.0.1:8480:8480\", \"127.0.0.1:8481:8481\"]\n",
                 project.http_port()
             ),
+            link_service(own, &[7946, 8480, 8481].map(|port| SocketAddrV4::new(other, port))),
         ),
     };
 
@@ -118,16 +150,17 @@ services:
       - roompin-state:/var/lib/roompin
     stop_grace_period: 40s
 
-  # Copies the shard module and the scripts out of the image, and exits.
+  # Copies the shard module and the scripts out of the image, and exits. The other services do not require its
+  # container, which 'docker system prune' deletes.
   roompin-files:
     <<: *roompin
     command: [shard-files, /var/lib/roompin]
     network_mode: none
     volumes: [roompin-files:/var/lib/roompin]
-
+{link}
   {web}:
     entrypoint: [/bin/sh, /roompin/start, web]
-    depends_on: {{ roompin-files: {{ condition: service_completed_successfully }} }}
+    depends_on: {{ roompin-files: {{ condition: service_completed_successfully, required: false }} }}
     networks: {{ {network}: {{ aliases: [{shard_alias}] }} }}
     environment:
       ROOMPIN_PROXY: {proxy_alias}
@@ -140,7 +173,7 @@ services:
 
   {prosody}:
     entrypoint: [/bin/sh, /prosody-plugins/mod_roompin/start, prosody]
-    depends_on: {{ roompin-files: {{ condition: service_completed_successfully }} }}
+    depends_on: {{ roompin-files: {{ condition: service_completed_successfully, required: false }} }}
     volumes:
       - roompin-files:/prosody-plugins/mod_roompin:ro
       - ./roompin/shard:/etc/roompin:ro,z
