@@ -15,6 +15,8 @@ pub enum Fault {
     NoIncludes,
     #[error("config.js lacks a comma after the value in line {0}")]
     MissingComma(usize),
+    #[error("interface_config.js lacks a comma after the value in line {0}")]
+    MissingInterfaceComma(usize),
     #[error("the XMPP WebSocket's handshake gets status {0} instead of 101")]
     Handshake(u16),
     #[error("the XMPP WebSocket fails: {0}")]
@@ -40,7 +42,11 @@ impl Fault {
     /// Returns the category under which `ctl status` and the `roompin_findings` metric list the fault.
     pub fn kind(&self) -> &'static str {
         match self {
-            Self::WebServer(_) | Self::MissingFile(..) | Self::NoIncludes | Self::MissingComma(_) => "web",
+            Self::WebServer(_)
+            | Self::MissingFile(..)
+            | Self::NoIncludes
+            | Self::MissingComma(_)
+            | Self::MissingInterfaceComma(_) => "web",
             Self::Handshake(_) | Self::Stream(_) | Self::UnknownDomain(_) | Self::NoMechanism(_) => "websocket",
             Self::Jicofo | Self::JicofoHttp => "jicofo",
             Self::NoBridge | Self::BridgesUnavailable(_) => "bridges",
@@ -60,7 +66,9 @@ impl Fault {
                 "Check the paths in nginx's site, the file's permissions, and that server_name is jitsi.domain."
             }
             Self::NoIncludes => "Add 'ssi on;' to nginx's site.",
-            Self::MissingComma(_) => "Add the comma. Browsers show an empty page until then.",
+            Self::MissingComma(_) | Self::MissingInterfaceComma(_) => {
+                "Add the comma. Browsers show an empty page until then."
+            }
             Self::Handshake(508) => LOOP_CURE,
             Self::Handshake(500..) => "Start Prosody, and check proxy_pass in nginx's location for /xmpp-websocket.",
             Self::Handshake(404) => {

@@ -17,13 +17,13 @@ use router_core::{registry::MAX_SILENCE, shard::ShardName};
 use tokio::sync::Semaphore;
 
 use super::{
-    Pairing,
     application::{self, Watcher},
     audit::OpenLogin,
     client::{InspectionFailure, MAX_FILE_BYTES, TIMEOUT, Target, Web, Xmpp},
     fault::Fault,
+    module_pairing,
     observation::{Access, Observation},
-    site_config::SiteConfig,
+    site_config::{self, SiteConfig},
 };
 
 /// Mean interval between inspections of a healthy shard. Each inspection opens a new XMPP session, because an existing
@@ -260,7 +260,17 @@ impl Inspector {
             self.seen.bridge_id = name.map(|name| name.to_string());
         }
 
-        Pairing::update(&mut self.seen.pairing, web, target).await;
+        module_pairing::update(&mut self.seen.pairing, web, target).await;
+
+        let interface_comma = match web.fetch(target, Method::GET, "/interface_config.js").await {
+            Ok((200, source)) => site_config::missing_interface_comma(&String::from_utf8_lossy(&source)),
+            Ok((400..=404, _)) => None,
+            // The error may be temporary, so the previous result stays.
+            _ => match self.seen.page_fault {
+                Some(Fault::MissingInterfaceComma(line)) => Some(line),
+                _ => None,
+            },
+        };
 
         let (logo_status, logo) = web.fetch(target, Method::GET, LOGO_PATH).await.unwrap_or_default();
         let files =
@@ -289,7 +299,12 @@ impl Inspector {
             (403 | 404 | 500, 200) => Some(Fault::MissingFile("/config.js".into(), config_status)),
             (200, 404 | 500) => Some(Fault::MissingFile("/index.html".into(), page_status)),
             (_, 200) if has_directive => Some(Fault::NoIncludes),
-            _ => self.seen.site.missing_comma.map(Fault::MissingComma),
+            _ => self
+                .seen
+                .site
+                .missing_comma
+                .map(Fault::MissingComma)
+                .or(interface_comma.map(Fault::MissingInterfaceComma)),
         };
 
         Ok(())

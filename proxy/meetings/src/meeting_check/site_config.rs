@@ -9,9 +9,14 @@ use proxy_config::Jitsi;
 use self::settings::SETTINGS;
 pub use self::settings::SiteConfig;
 
+/// Returns the line of `interface_config.js` in which the first property ends that lacks its comma.
+pub(super) fn missing_interface_comma(source: &str) -> Option<usize> {
+    parser::read("interfaceConfig", source, &tokens::split(source)?).missing_comma
+}
+
 impl SiteConfig {
     pub(crate) fn parse(source: &str) -> Self {
-        let site = tokens::split(source).map(|tokens| parser::read(source, &tokens)).unwrap_or_default();
+        let site = tokens::split(source).map(|tokens| parser::read("config", source, &tokens)).unwrap_or_default();
         Self { has_script: source.contains("roompin-e2ee"), ..site }
     }
 

@@ -343,6 +343,28 @@ async fn failed_joins_are_reported_but_only_the_check_takes_a_shard_out_of_servi
 
 #[tokio::test]
 #[ignore = "needs Prosody and nginx: make test-all"]
+async fn missing_comma_in_the_interface_configuration_fails_the_shard() {
+    let shards = Shards::start(OPEN, OPEN).await;
+    let proxy = shards.proxy("", true).await;
+    let write = |shard: &Shard, comma: &str| {
+        let source =
+            format!("var interfaceConfig = {{\n    APP_NAME: 'Meet'{comma}\n    SHOW_POWERED_BY: false\n}};\n");
+        fs::write(shard.root.join("interface_config.js"), source).unwrap();
+    };
+
+    write(&shards.0, "");
+    until_status(&proxy, 1, "a: interface_config.js lacks a comma after the value in line 2").await;
+    write(&shards.1, "");
+    until_status(&proxy, 2, "a, b: interface_config.js lacks a comma").await;
+    assert_eq!(proxy.get("/roompin:health").await.status, 503);
+
+    write(&shards.0, ",");
+    write(&shards.1, ",");
+    until_status(&proxy, 0, "Healthy").await;
+}
+
+#[tokio::test]
+#[ignore = "needs Prosody and nginx: make test-all"]
 async fn mistakes_in_the_configuration_are_named() {
     let shards = Shards::start(OPEN, OPEN).await;
     let rejoin = |domain| {

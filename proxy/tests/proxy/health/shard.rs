@@ -40,6 +40,7 @@ pub(super) const SITE: &str = "root .; ssi on;
     location = /rate-limit { limit_req zone=strict; proxy_pass http://PROSODY/http-bind; }
     location = /index.html { return 200 page; }
     location /libs/ {}
+    location = /interface_config.js {}
     location = /config.js {}";
 
 /// The texts by which the proxy recognises the scripts of Jitsi Meet before and after it learned to rejoin.

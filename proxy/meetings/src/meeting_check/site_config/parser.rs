@@ -28,7 +28,8 @@ enum Runs {
     AnyTime,
 }
 
-pub(super) fn read<'a>(source: &'a str, tokens: Tokens<'a>) -> SiteConfig {
+/// Follows the object with this `name`, which is `config` except in `interface_config.js`.
+pub(super) fn read<'a>(name: &str, source: &'a str, tokens: Tokens<'a>) -> SiteConfig {
     let mut parser = Parser {
         source,
         tokens,
@@ -44,13 +45,14 @@ pub(super) fn read<'a>(source: &'a str, tokens: Tokens<'a>) -> SiteConfig {
         match token {
             Symbol('{' | '(' | '[') => depth += 1,
             Symbol('}' | ')' | ']') => depth = depth.saturating_sub(1),
-            Word("config") => {
+            Word(word) if *word == name => {
                 parser.tokens = &tokens[index + 1..];
                 parser.runs = if depth == 0 { runs_after(&tokens[..index]) } else { Runs::AnyTime };
                 parser.reference(matches!(tokens[..index], [.., (Word("delete"), _)]));
             }
             // These can reach the object without its identifier.
-            Text("config") | Word("eval" | "Function" | "this" | "__proto__") => parser.forget(""),
+            Text(text) if *text == name => parser.forget(""),
+            Word("eval" | "Function" | "this" | "__proto__") => parser.forget(""),
             _ => {}
         }
     }

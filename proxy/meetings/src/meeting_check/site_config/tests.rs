@@ -96,6 +96,10 @@ fn code_that_is_not_understood_yields_neither_a_value_nor_a_fault() {
 fn missing_comma_is_found() {
     for (with, without, line) in [("\",", "\"", 3), ("},", "}", 4), ("9,", "9", 5)] {
         assert_eq!(SiteConfig::parse(&FILE.replace(with, without)).missing_comma, Some(line), "{with}");
+
+        let interface = FILE.replace("var config", "var interfaceConfig");
+        assert_eq!(missing_interface_comma(&interface), None);
+        assert_eq!(missing_interface_comma(&interface.replace(with, without)), Some(line), "{with}");
     }
 }
 
