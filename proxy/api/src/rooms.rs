@@ -65,7 +65,9 @@ responses! {
         pub silent_replicas: Option<usize>,
         /// The room's latest moves, oldest first. They outlast its pin.
         pub moves: Option<Vec<MoveView>>,
-        /// Shard that would receive the room's next request; `null` if no shard is eligible.
+        /// Whether the room is banned; `null` if only its key is known.
+        pub banned: Option<bool>,
+        /// Shard that would receive the room's next request; `null` if no shard is eligible, or the room is banned.
         pub goes_to: Option<String>,
         pub why: String,
         #[serde(skip_serializing_if = "Option::is_none")]

@@ -56,6 +56,10 @@ responses! {
         pub rooms: Option<u64>,
         /// The [participants](../concepts.md#participants-and-meetings) across all replicas, or `null` if unknown.
         pub participants: Option<u64>,
+        /// The meetings that the shard module reports, and those in which a participant is connected, even without a
+        /// proxy. Both are `null` unless the module is connected.
+        pub meetings: Option<u64>,
+        pub occupied_meetings: Option<u64>,
         /// The WebSockets of this replica, and across all replicas.
         pub tunnels: Option<u64>,
         pub tunnels_in_cluster: Option<u64>,

@@ -10,7 +10,11 @@ use proxy_routing::{
     shards::{connect::Connector, probe::FailureReports},
     tunnel_registry::Tunnels,
 };
-use router_core::{room::Target, router, shard::ShardId};
+use router_core::{
+    room::{RoomName, Target},
+    router,
+    shard::ShardId,
+};
 
 use super::{
     file_cache::FileCache,
@@ -44,13 +48,18 @@ pub struct ProxyState {
 }
 
 impl ProxyState {
+    /// Returns whether a room is in `rooms.banned` or `rooms.banned_file`.
+    pub fn is_banned(&self, name: &RoomName) -> bool {
+        self.settings.load().banned.matches(|bans| bans.forbid(name))
+    }
+
     /// Routes a request. Waits while the room's shard is in its grace period.
     ///
     /// # Errors
     /// Fails if no shard can take the request, or if the room is banned.
     pub(crate) async fn route(&self, request: RequestTarget) -> Result<Routed, Refusal> {
         if let Target::Room(name) | Target::Page(name) = &request.target
-            && self.settings.load().banned.matches(|bans| bans.forbid(name))
+            && self.is_banned(name)
         {
             return Err(Refusal::Banned);
         }

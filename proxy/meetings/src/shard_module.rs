@@ -41,7 +41,13 @@ use router_core::{
 use tokio::sync::watch;
 
 pub(crate) use self::store::TransferredRecord;
-pub use self::{attendance::Attendance, connection::Status, follow::follow_shards, protocol::Health, store::Loss};
+pub use self::{
+    attendance::{Attendance, MeetingCounts},
+    connection::Status,
+    follow::follow_shards,
+    protocol::Health,
+    store::Loss,
+};
 use self::{
     calls::RefusedCalls,
     connection::Settings,

@@ -198,6 +198,7 @@ impl Components {
             readiness: readiness.clone(),
             acme_thumbprint: arc_swap::ArcSwapOption::empty(),
         });
+        admin.state.front.get_or_init(|| Arc::clone(&shared));
         spawn_maintenance(&shared);
 
         let acme = match tls.clone() {

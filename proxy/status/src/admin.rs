@@ -41,7 +41,7 @@ use proxy_api::{media::MediaView, reload::RefusedReload};
 use proxy_base::{installation::Installation, liveness::TASKS, readiness::Readiness};
 use proxy_config::Config;
 use proxy_haproxy::HaproxyHandle;
-use proxy_http::metrics::HttpMetrics;
+use proxy_http::{ProxyState, metrics::HttpMetrics};
 use proxy_media::MediaMetrics;
 use proxy_meetings::{meeting_check::MeetingCheck, shard_module::Modules};
 use proxy_routing::{
@@ -99,6 +99,8 @@ pub struct AdminState {
     scans: Arc<Semaphore>,
     live: Live,
     media: Option<Arc<MediaMetrics>>,
+    /// The state of the public listeners. It is set later, because the admin port opens first.
+    pub front: Arc<OnceLock<Arc<ProxyState>>>,
     /// Set once peering with HAProxy has started.
     pub haproxy: Arc<OnceLock<HaproxyHandle>>,
     /// `None` if no snapshot is configured.
@@ -150,6 +152,7 @@ impl From<AdminParts> for AdminState {
             scans: Arc::new(Semaphore::new(MAX_SCANS)),
             live: Live::default(),
             media: None,
+            front: Arc::default(),
             haproxy: Arc::default(),
             overrides: None,
             snapshots: None,

@@ -5,6 +5,7 @@ mod bans;
 mod commands;
 pub(crate) mod ctl;
 mod day;
+mod drain;
 mod haproxy;
 mod history;
 mod import;

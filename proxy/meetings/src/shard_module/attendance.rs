@@ -1,4 +1,5 @@
-//! The sessions in each meeting, as the shards list them. They influence only the order of an evacuation.
+//! The meetings and their sessions, as the shards list them. They influence the order of an evacuation, and show when a
+//! draining shard is empty.
 
 use std::{
     collections::{HashMap, HashSet},
@@ -28,7 +29,29 @@ impl Attendance {
     }
 }
 
+/// The numbers of meetings on one shard.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct MeetingCounts {
+    /// This includes the meetings whose participants have all lost their connections, and may return.
+    pub all: u64,
+    /// The meetings in which a participant is connected.
+    pub occupied: u64,
+}
+
 impl Modules {
+    /// Counts the meetings of each shard whose module is connected.
+    pub fn meeting_counts(&self) -> HashMap<ShardName, MeetingCounts> {
+        let mut counts = self.store.lock().meeting_counts();
+
+        // A room that no proxy has pinned to the shard has no record.
+        for (shard, counts) in &mut counts {
+            let misrouted = self.report(shard).map_or(0, |report| u64::from(report.misrouted_rooms));
+            counts.all += misrouted;
+            counts.occupied += misrouted;
+        }
+        counts
+    }
+
     /// Returns the meetings of each shard whose module is connected. A shard is left out if one of its records
     /// lacks the attendance.
     pub fn attendance(&self) -> HashMap<ShardName, Vec<Attendance>> {

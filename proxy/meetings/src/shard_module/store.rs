@@ -22,7 +22,10 @@ use std::{
 use router_core::{room::RoomKey, shard::ShardName};
 
 pub(crate) use self::transfer::TransferredRecord;
-use super::protocol::{MeetingId, Protections, Record};
+use super::{
+    attendance::MeetingCounts,
+    protocol::{MeetingId, Protections, Record},
+};
 
 /// Time for which a record is kept after its shard has stopped confirming it. That is enough for a shard to reboot, and
 /// for a participant to reload the page and click to join.
@@ -266,6 +269,26 @@ impl Store {
     pub(super) fn reports(&self) -> impl Iterator<Item = (RoomKey, &ShardName, &Record)> {
         let meetings = self.meetings.iter();
         meetings.flat_map(|(id, meeting)| meeting.reports.iter().map(|(shard, record)| (id.room, shard, &**record)))
+    }
+
+    /// Counts the meetings of each connected shard. They include those that a shard has lost in a restart, for as long
+    /// as it could restore them.
+    pub(super) fn meeting_counts(&self) -> HashMap<ShardName, MeetingCounts> {
+        let mut shards: HashMap<_, _> =
+            self.connected().map(|shard| (shard.clone(), MeetingCounts::default())).collect();
+
+        for meeting in self.meetings.values() {
+            let reported = meeting.reports.iter().map(|(shard, record)| (shard, record.occupied));
+            let lost = meeting.current.iter().filter(|current| meeting.report_of(&current.shard).is_none());
+
+            for (shard, is_occupied) in reported.chain(lost.map(|current| (&current.shard, false))) {
+                if let Some(counts) = shards.get_mut(shard) {
+                    counts.all += 1;
+                    counts.occupied += u64::from(is_occupied);
+                }
+            }
+        }
+        shards
     }
 
     pub(super) fn outlooks(&self, shard: &ShardName, destinations: &[ShardName]) -> Vec<Outlook> {

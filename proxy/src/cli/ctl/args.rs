@@ -68,6 +68,9 @@ pub(super) enum Command {
         /// Wait up to this long for the proxy to start and for all problems to end. DURATION defaults to 60s.
         #[arg(short, long, value_name = "DURATION", num_args = 0..=1, default_missing_value = "60s", value_parser = interval)]
         wait: Option<Duration>,
+        /// For scripts: print 'healthy', 'warning' or 'critical', and then each problem's severity, kind and subjects.
+        #[arg(long)]
+        brief: bool,
     },
     /// List shards with their state, the reason for that state, and their rooms, tunnels and weight.
     Shards,
@@ -95,7 +98,8 @@ pub(super) enum Command {
     Drain {
         /// Name of the shard.
         shard: String,
-        /// Wait until the shard has no rooms and no tunnels. With a limit, such as --wait=2h, exit with 1 after it.
+        /// Wait until the last participant has left, and unpin the empty rooms. With a limit, such as --wait=2h, exit
+        /// with 1 after it.
         #[arg(short, long, value_name = "DURATION", num_args = 0..=1, require_equals = true, value_parser = duration)]
         #[expect(clippy::option_option, reason = "this is how clap represents an optional value")]
         wait: Option<Option<Duration>>,

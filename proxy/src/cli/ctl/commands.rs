@@ -26,7 +26,7 @@ use super::{
 };
 
 /// Number of rooms per request.
-const PAGE_SIZE: usize = 1_000;
+pub(super) const PAGE_SIZE: usize = 1_000;
 /// Polling interval of `events --follow` and `evacuate`.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
@@ -41,7 +41,7 @@ pub(super) async fn execute(
     let confirm = !yes && io::stdin().is_terminal();
 
     match command {
-        Command::Status { wait } => status::run(client, wait, json, out).await,
+        Command::Status { wait, brief } => status::run(client, wait, json, brief, out).await,
         Command::Shards => print(&client.get("/v1/shards").await?, json, out, show::shards),
         Command::Members => print(&client.get("/v1/members").await?, json, out, show::members),
         Command::Media => print(&client.get("/v1/media").await?, json, out, show::media),

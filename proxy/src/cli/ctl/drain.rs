@@ -1,4 +1,8 @@
 //! `ctl drain --wait`: waits until a draining shard can be stopped without ending a call.
+//!
+//! Once the last participant has left, it unpins the shard's rooms. They would otherwise bring new meetings there.
+
+mod occupancy;
 
 use std::{
     io::{self, IsTerminal, Write},
@@ -6,13 +10,16 @@ use std::{
 };
 
 use proxy_api::{
-    members::{MemberList, ReplicaState},
+    rooms::RoomList,
     shards::{ShardState, ShardView},
 };
+use reqwest::Method;
+use serde::de::IgnoredAny;
 
+use self::occupancy::{Occupancy, Watch};
 use super::{
-    client::{Client, CtlError, WithJson},
-    show::{cell, count},
+    client::{Client, CtlError, WithJson, percent_encode},
+    commands::PAGE_SIZE,
 };
 
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
@@ -25,6 +32,7 @@ pub(super) async fn wait_until_empty(
 ) -> Result<WithJson<ShardView>, CtlError> {
     let refusal = |reason: &str| CtlError::Refused { status: 409, message: format!("{name} {reason}") };
     let started = Instant::now();
+    let mut watch = Watch::default();
     let mut shown = String::new();
 
     loop {
@@ -36,7 +44,14 @@ pub(super) async fn wait_until_empty(
             return Err(refusal("has been returned to service"));
         }
 
-        let Some(obstacle) = obstacle(&shard, &members) else { return Ok(shard) };
+        let obstacle = match watch.update(&shard, &members, started.elapsed()) {
+            Occupancy::Empty => return Ok(shard),
+            Occupancy::InUse(reason) => reason,
+            Occupancy::Abandoned { min_idle } => {
+                unpin_idle_rooms(client, name, min_idle).await?;
+                "its empty rooms are being unpinned".into()
+            }
+        };
         if limit.is_some_and(|limit| started.elapsed() >= limit) {
             return Err(refusal(&format!("is still draining: {obstacle}")));
         }
@@ -48,20 +63,18 @@ pub(super) async fn wait_until_empty(
     }
 }
 
-/// Returns the reason why the shard may still carry a call.
-fn obstacle(shard: &ShardView, members: &MemberList) -> Option<String> {
-    let (Some(rooms), Some(tunnels)) = (shard.rooms, shard.tunnels.max(shard.tunnels_in_cluster)) else {
-        return Some("the proxy does not report its rooms and tunnels".into());
-    };
+/// Unpins one page of the shard's rooms. A room with a recent request stays, because a participant may be joining it.
+async fn unpin_idle_rooms(client: &Client, shard: &str, min_idle: Duration) -> Result<(), CtlError> {
+    let path = format!("/v1/rooms?shard={}&sort=idle&limit={PAGE_SIZE}", percent_encode(shard, false));
+    let list: RoomList = client.get(&path).await?;
 
-    if tunnels > 0 {
-        return Some(format!("it has {} and {}", count(rooms, "room"), count(tunnels, "tunnel")));
+    for room in list.rooms.iter().filter(|room| room.tunnels == 0 && room.idle_s >= min_idle.as_secs()) {
+        let path = format!("/v1/rooms/{}", percent_encode(&room.key, false));
+        match client.send::<IgnoredAny>(Method::DELETE, &path, None).await {
+            // The pin may have expired meanwhile.
+            Ok(_) | Err(CtlError::Refused { status: 404, .. }) => {}
+            Err(error) => return Err(error),
+        }
     }
-    if rooms > 0 {
-        return Some(format!("it has {} whose pin has not expired yet", count(rooms, "room")));
-    }
-
-    let unsettled = members.members.iter().filter(|member| member.state != ReplicaState::Ready).map(|it| &it.address);
-    let replica = members.unreachable.iter().chain(unsettled).next()?;
-    Some(format!("replica {} is unreachable or not ready, and may have calls on it", cell(replica)))
+    Ok(())
 }

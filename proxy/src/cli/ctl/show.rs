@@ -210,8 +210,20 @@ pub(super) fn haproxy(peering: &PeeringView) -> String {
 }
 
 pub(super) fn explain(explanation: &Explanation<Preference>) -> String {
-    let Explanation { key, name, pin, participants, silent_replicas, moves, goes_to, why, prefers, owner, candidates } =
-        explanation;
+    let Explanation {
+        key,
+        name,
+        pin,
+        participants,
+        silent_replicas,
+        moves,
+        goes_to,
+        why,
+        prefers,
+        owner,
+        candidates,
+        banned: _,
+    } = explanation;
     let mut out = String::new();
     let mut line = |name: &str, text: &str| {
         // Writing into a String cannot fail.

@@ -1,7 +1,8 @@
 //! `ctl status`: one screen that reports whether meetings can start, and what to do if not.
 
 use std::{
-    env,
+    collections::BTreeSet,
+    env, fs,
     io::{self, IsTerminal, Write},
     time::{Duration, Instant},
 };
@@ -12,6 +13,7 @@ use proxy_api::{
     shards::ShardState,
     status::{CheckView, Diagnosis, FindingView, Severity, ShardStatus, StatusView, StepState, StepView},
 };
+use proxy_base::installation::Installation;
 use proxy_status::findings;
 
 use super::{
@@ -30,6 +32,7 @@ pub(super) async fn run(
     client: &Client,
     wait: Option<Duration>,
     json: bool,
+    brief: bool,
     out: &mut impl Write,
 ) -> Result<(), CtlError> {
     let started = Instant::now();
@@ -61,11 +64,12 @@ pub(super) async fn run(
     if status.diagnosis.findings.is_none() {
         return Err(client.invalid_response());
     }
-    writeln!(
-        out,
-        "{}",
-        if json { status.json.to_string() } else { format(&status, client.address(), Palette::for_stdout()) }
-    )?;
+    let text = match (json, brief) {
+        (true, _) => status.json.to_string(),
+        (false, true) => format_brief(&status.diagnosis),
+        (false, false) => format(&status, client.address(), Palette::for_stdout()),
+    };
+    writeln!(out, "{text}")?;
 
     match exit_code(&status.diagnosis) {
         0 if wait.is_some() && is_pending(&status.diagnosis) => Err(CtlError::Findings(1)),
@@ -131,6 +135,19 @@ fn colour_of(severity: Option<&Severity>, otherwise: AnsiColor) -> AnsiColor {
     }
 }
 
+/// Formats the verdict and the problems without counts, times or advice, so that the text changes only when they do.
+fn format_brief(diagnosis: &Diagnosis) -> String {
+    let verdict = diagnosis.severity.as_ref().filter(|_| exit_code(diagnosis) != 0).map_or("healthy", Severity::as_str);
+
+    let problems = diagnosis.findings().iter().filter(|finding| finding.severity != Severity::Info).map(|finding| {
+        let subjects: BTreeSet<_> = finding.subjects.iter().map(String::as_str).collect();
+        let words: Vec<_> = [finding.severity.as_str(), finding.kind.as_str()].into_iter().chain(subjects).collect();
+        cell(words.join(" "))
+    });
+    let lines: Vec<_> = [cell(verdict)].into_iter().chain(problems.collect::<BTreeSet<_>>()).collect();
+    lines.join("\n")
+}
+
 fn format(status: &StatusView, address: &str, palette: Palette) -> String {
     let diagnosis = &status.diagnosis;
     let mut shards: Vec<_> = status.shards.iter().collect();
@@ -147,7 +164,8 @@ fn format(status: &StatusView, address: &str, palette: Palette) -> String {
     let replicas = count(status.replicas as u64, "replica");
     let summary = palette.paint(&cell(&diagnosis.summary), colour_of(diagnosis.severity.as_ref(), AnsiColor::Green));
 
-    let mut footer = format!("Status page: http://{address}/\n");
+    let is_unreachable = address.starts_with("127.") && is_own_container();
+    let mut footer = if is_unreachable { String::new() } else { format!("Status page: http://{address}/\n") };
     if let Some(survival) = &diagnosis.survival {
         footer += &format!("{}\n", cell(&survival.text));
         let prediction = survival.prediction.iter().filter(|_| survival.set_up != Some(false));
@@ -169,7 +187,14 @@ fn format(status: &StatusView, address: &str, palette: Palette) -> String {
     parts.join("\n")
 }
 
+/// Returns whether this is the proxy's own container, whose loopback address no browser can reach.
+fn is_own_container() -> bool {
+    Installation::detect() == Installation::Container
+        && fs::read_to_string("/proc/1/comm").is_ok_and(|name| name.trim() == "roompin-proxy")
+}
+
 fn format_checks(shards: &[&ShardStatus]) -> String {
+    let has_recorders = shards.iter().any(|shard| shard.check.recorders > Some(0));
     let result = |passed: bool| if passed { "ok" } else { "FAILS" }.into();
     let row = |shard: &ShardStatus| {
         let CheckView { websocket, jicofo, bridges, login, participants, .. } = &shard.check;
@@ -183,18 +208,18 @@ fn format_checks(shards: &[&ShardStatus]) -> String {
             format_release(&shard.check),
             Some(participants.map_or_else(|| "unknown".into(), cell)),
         ];
-        cells.map(|cell| cell.unwrap_or_else(|| "not checked".into())).into()
+        let recorders = has_recorders.then(|| shard.check.recorders.map(cell));
+        cells.into_iter().chain(recorders).map(|cell| cell.unwrap_or_else(|| "not checked".into())).collect()
     };
 
-    let mut rows: Vec<_> = shards.iter().copied().take(MAX_SHARD_ROWS).map(row).collect();
+    let mut rows: Vec<Vec<String>> = shards.iter().copied().take(MAX_SHARD_ROWS).map(row).collect();
     if shards.len() > rows.len() {
         rows.push(vec![format!("{} more", shards.len() - rows.len())]);
     }
-    table(
-        &["SHARD", "STATE", "WEBSOCKET", "JICOFO", "BRIDGES", "LOGIN", "JITSI", "PARTICIPANTS"],
-        &rows,
-        !rows.is_empty(),
-    )
+
+    let mut header = vec!["SHARD", "STATE", "WEBSOCKET", "JICOFO", "BRIDGES", "LOGIN", "JITSI", "PARTICIPANTS"];
+    header.extend(has_recorders.then_some("RECORDERS"));
+    table(&header, &rows, !rows.is_empty())
 }
 
 /// Formats the web application's build number, which is not the number of Jitsi's release.
@@ -271,6 +296,24 @@ mod tests {
     fn plain(shards: &serde_json::Value) -> String {
         let status = serde_json::from_value(json!({"summary": "Healthy", "replicas": 1, "shards": shards})).unwrap();
         format(&status, "localhost", Palette { is_enabled: false })
+    }
+
+    #[test]
+    fn brief_status_has_only_the_verdict_and_the_sorted_problems() {
+        let brief = |diagnosis| format_brief(&serde_json::from_value(diagnosis).unwrap());
+        let pending = json!({"severity": "info", "kind": "replica", "pending": true});
+        let findings = json!([
+            {"severity": "warning", "kind": "web", "subjects": ["b", "a"], "cause": "for 5 s"},
+            {"severity": "warning", "kind": "web", "subjects": ["a", "b"], "cause": "another"},
+            {"severity": "critical", "kind": "login"},
+            pending,
+        ]);
+
+        assert_eq!(brief(json!({"severity": "info", "findings": [pending]})), "healthy");
+        assert_eq!(
+            brief(json!({"severity": "critical", "findings": findings})),
+            "critical\ncritical login\nwarning web a b"
+        );
     }
 
     #[test]

@@ -39,6 +39,7 @@ impl Carry for AdminState {
             metrics: _,
             http_metrics: _,
             media: _,
+            front: _,
             haproxy: _,
             // The next process has its own configuration, files and clients.
             token: _,

@@ -1,6 +1,9 @@
 //! `rooms.banned`: banned rooms are refused for every kind of request and every spelling of the name.
 
-use crate::support::{TestProxy, fixed, stub};
+use crate::{
+    health::run,
+    support::{TestProxy, fixed, stub},
+};
 
 #[tokio::test]
 async fn banned_rooms_are_refused() {
@@ -34,4 +37,18 @@ async fn banned_rooms_are_refused() {
     assert!(!proxy.reload(&format!("{}rooms: {{banned: ['*']}}\n", fixed([&a]))).await);
     assert_eq!(proxy.get("/http-bind?room=standup").await.status, 403);
     proxy.until_logged(&["must contain a name, not only '*'"]).await;
+}
+
+#[tokio::test]
+async fn explain_reports_a_ban() {
+    let file = tempfile::NamedTempFile::new().unwrap();
+    std::fs::write(&file, "acme/*\n").unwrap();
+    let rooms = format!("rooms: {{banned: [spam], banned_file: {}}}\n", file.path().display());
+    let (proxy, _shard) = TestProxy::with_stub(&rooms).await;
+
+    for (room, is_banned) in [("Spam", true), ("https://meet.example/acme/standup", true), ("standup", false)] {
+        let (_, text) = run(&proxy, &format!("ctl explain {room}")).await;
+        assert_eq!(text.contains("shard     -\nreason    banned by rooms.banned"), is_banned, "{text}");
+        assert_eq!(proxy.json(&format!("/v1/explain?room={room}")).await["banned"], is_banned);
+    }
 }

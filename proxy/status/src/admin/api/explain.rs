@@ -83,7 +83,13 @@ pub(in crate::admin) async fn explain(
     let candidates = router.candidates(room.key, prefers.as_ref());
     let pinned = found.as_ref().map(|view| &view.pin.shard);
     let preview = router.preview(room.key, now, || prefers.clone()).and_then(|id| shards.name(id)).cloned();
-    let why = why(pinned, preview.as_ref(), &candidates, &shards);
+    let banned = state.front.get().zip(room.name.as_ref()).map(|(front, name)| front.is_banned(name));
+    let (preview, why) = if banned == Some(true) {
+        (None, "banned by rooms.banned or rooms.banned_file: its requests receive 403".into())
+    } else {
+        let why = why(pinned, preview.as_ref(), &candidates, &shards);
+        (preview, why)
+    };
 
     let members = state.routing.cluster.as_ref().map(|cluster| cluster.view().members.clone()).unwrap_or_default();
     Ok(Json(Explanation {
@@ -92,6 +98,7 @@ pub(in crate::admin) async fn explain(
         participants: Some(counts.iter().flatten().copied().map(u64::from).sum()),
         silent_replicas: Some(counts.iter().filter(|count| count.is_none()).count()),
         moves: Some(moves[moves.len().saturating_sub(MAX_MOVES)..].iter().map(move_view).collect()),
+        banned,
         goes_to: preview.map(String::from),
         why,
         prefers,

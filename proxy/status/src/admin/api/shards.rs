@@ -1,6 +1,6 @@
 //! `/v1/shards`: the state of each shard according to every source, and operator overrides.
 
-use std::num::NonZeroU32;
+use std::{collections::HashMap, num::NonZeroU32};
 
 use axum::{
     Json,
@@ -12,6 +12,7 @@ use axum::{
 };
 use proxy_api::shards::{AgentView, MeetingCheck, ShardList, ShardView, WeightBody};
 use proxy_base::events::{Category, Severity};
+use proxy_meetings::shard_module::MeetingCounts;
 use proxy_routing::{metrics::Direction, participants::Participants};
 use router_core::{
     agent_check::{AgentAdmin, AgentWeight, MAX_WEIGHT},
@@ -31,11 +32,19 @@ use crate::{
 };
 
 fn shard_view(state: &AdminState, shard: &Shard) -> ShardView {
-    view_with_counts(state, shard, state.routing.tunnels.open_on(shard.id), &state.routing.participants())
+    let tunnels = state.routing.tunnels.open_on(shard.id);
+    view_with_counts(state, shard, tunnels, &state.routing.participants(), &state.modules.meeting_counts())
 }
 
-/// Like [`shard_view`], for a caller that has already counted this replica's tunnels and all participants.
-fn view_with_counts(state: &AdminState, shard: &Shard, tunnels: usize, participants: &Participants) -> ShardView {
+/// Like [`shard_view`], for a caller that has already counted the tunnels, participants and meetings.
+fn view_with_counts(
+    state: &AdminState,
+    shard: &Shard,
+    tunnels: usize,
+    participants: &Participants,
+    meetings: &HashMap<ShardName, MeetingCounts>,
+) -> ShardView {
+    let meetings = meetings.get(&shard.name);
     let counters = state.routing.metrics.shard(shard.id);
     let recent = counters.recent_status();
     let evacuation = state.evacuations.state(&shard.name);
@@ -72,6 +81,8 @@ fn view_with_counts(state: &AdminState, shard: &Shard, tunnels: usize, participa
         save_error: None,
         rooms: Some(state.routing.router.rooms_on(shard.id).into()),
         participants: participants.on(&shard.name),
+        meetings: meetings.map(|meetings| meetings.all),
+        occupied_meetings: meetings.map(|meetings| meetings.occupied),
         tunnels: Some(tunnels as u64),
         tunnels_in_cluster: Some(tunnels_in_cluster(state, shard).unwrap_or(tunnels) as u64),
         queued: counters.queued.get(),
@@ -124,8 +135,10 @@ pub(in crate::admin) async fn list(State(state): State<AdminState>) -> Json<Shar
     let shards = state.routing.router.shards();
     let open = state.routing.tunnels.open_by_shard();
     let participants = state.routing.participants();
-    let view =
-        |shard: &Shard| view_with_counts(&state, shard, open.get(&shard.id).copied().unwrap_or(0), &participants);
+    let meetings = state.modules.meeting_counts();
+    let view = |shard: &Shard| {
+        view_with_counts(&state, shard, open.get(&shard.id).copied().unwrap_or(0), &participants, &meetings)
+    };
     Json(ShardList { shards: Some(shards.iter().map(view).collect()) })
 }
 
