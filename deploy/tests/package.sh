@@ -126,8 +126,67 @@ step 'it is confined'
 # In tenths.
 systemd-analyze security --no-pager --threshold=20 roompin-proxy | tail -1
 
+step 'the alarm stays off if it cannot send its first mail'
+fails roompin-alarm on admin@example.org 2>&1 | grep 'cannot send mail'
+# The mail system's stand-in refuses mail while /tmp/mail is missing.
+printf '#!/bin/sh\ncat > "$(mktemp -p /tmp/mail)"\n' | install /dev/stdin /usr/sbin/sendmail
+fails roompin-alarm on admin@example.org 2>&1 | grep 'sendmail has refused'
+mkdir /tmp/mail
+fails roompin-alarm on $'admin@example.org\nBcc: other@example.org' 2>&1 | grep 'is not a mail address'
+fails systemctl --quiet is-enabled roompin-alarm.timer
+
+step 'the alarm mails each lasting change once'
+check() { systemctl start roompin-alarm.service; }
+no_mail() { [[ -z $(ls /tmp/mail) ]]; }
+one_mail() {
+  local mails=(/tmp/mail/*)
+  [[ ${#mails[@]} == 1 ]]
+  for line in 'To: on-call+jitsi@example.org' "$@"; do grep "$line" "${mails[0]}"; done
+  rm "${mails[0]}"
+}
+until_verdict() { timeout 90 sh -c "until roompin-proxy ctl status --brief | grep -x $1; do sleep 1; done"; }
+
+# The stubs are no Jitsi, so they would fail the meeting check.
+grep -v '^jitsi:' /tmp/good.yaml > $config
+systemctl restart roompin-proxy
+until_verdict healthy
+roompin-alarm on on-call+jitsi@example.org
+one_mail '^Subject: .*: healthy' '2 of 2 shards ready'
+dpkg --install "$new"
+systemctl is-active roompin-alarm.timer
+
+for _ in 1 2; do
+  systemctl stop roompin-proxy
+  check
+  systemctl start roompin-proxy
+  until_verdict healthy
+  check
+done
+no_mail
+
+systemctl stop shard-1
+until_verdict warning
+check
+rmdir /tmp/mail
+fails check
+mkdir /tmp/mail
+check
+one_mail '^Subject: .*: warning' '^WARNING *shard-1'
+check
+check
+no_mail
+
+systemctl stop roompin-proxy
+check
+check
+one_mail '^Subject: .*: no status' 'The service is stopped'
+systemctl start roompin-proxy
+
 step 'removed, it leaves its configuration; purged, nothing'
 dpkg --remove roompin
+fails systemctl --quiet is-active roompin-alarm.timer
+[[ -z $(find /etc /var/lib -name 'roompin-alarm*') && ! -e /etc/roompin/alarm ]]
+rm -r /usr/sbin/sendmail /tmp/mail
 fails systemctl --quiet is-active roompin-proxy
 fails systemctl --quiet is-active $instance
 [[ -e $config ]]

@@ -1,5 +1,5 @@
-//! A real Prometheus with the shipped rules, `ctl status`, the URL for uptime monitors and the manual's mail script must
-//! agree: maintenance raises no critical alarm, and an outage does until it ends.
+//! A real Prometheus with the shipped rules, `ctl status`, the URL for uptime monitors and the mail alarm must agree:
+//! maintenance raises no critical alarm, and an outage does until it ends.
 
 use std::{fs, time::Duration};
 
@@ -95,20 +95,25 @@ impl Site {
         until(text, async || self.url_status().await == Some(200)).await;
     }
 
-    /// Runs the script in `monitoring.md` without its delay, and returns what cron would send.
+    /// Lets the mail alarm check twice, which confirms a change. Returns the mails that it has sent.
     async fn mail(&self) -> String {
-        let page = fs::read_to_string(file("docs/monitoring.md")).unwrap();
-        let script = page.split_once("```sh\n#!/bin/sh\n").unwrap().1.split_once("```").unwrap().0;
         let proxy = self.cluster.proxy(0);
-        let script = script
-            .replace("sleep 120", "")
-            .replace("roompin-proxy", env!("CARGO_BIN_EXE_roompin-proxy"))
-            .replace("/var/lib/roompin-verdict", proxy.file("verdict").to_str().unwrap());
+        let directory = proxy.file("alarm");
+        if fs::create_dir(&directory).is_ok() {
+            // This stands in for `sendmail`, and prints the mail.
+            let write = "printf '#!/bin/sh\\ncat\\n' >sendmail && chmod +x sendmail";
+            assert!(Command::new("sh").args(["-c", write]).current_dir(&directory).status().await.unwrap().success());
+        }
 
-        let mut command = Command::new("sh");
-        let output =
-            command.args(["-c", &script]).env("ROOMPIN_ADMIN", proxy.admin().to_string()).output().await.unwrap();
-        String::from_utf8([output.stdout, output.stderr].concat()).unwrap()
+        let mut command = Command::new(file("deploy/debian/roompin-alarm"));
+        command
+            .args(["check", "admin@example.org", env!("CARGO_BIN_EXE_roompin-proxy"), "ctl"])
+            .env("ROOMPIN_ADMIN", proxy.admin().to_string())
+            .env("STATE_DIRECTORY", &directory)
+            .env("PATH", format!("{}:/usr/bin:/bin", directory.display()));
+
+        let outputs = [command.output().await.unwrap(), command.output().await.unwrap()];
+        String::from_utf8(outputs.map(|output| [output.stdout, output.stderr].concat()).concat()).unwrap()
     }
 
     /// Starts or ends an outage.
@@ -157,6 +162,7 @@ async fn outage_alarms_until_it_ends(site: &mut Site, outage: Outage, prometheus
         Outage::ReplicasApart => ("RoompinReplicasApart", 2, Some(503), "so rooms split"),
     };
     site.expect_calm(prometheus, "Healthy").await;
+    assert!(site.mail().await.contains(": healthy\n"), "{outage:?}");
     site.set(outage, true).await;
 
     let firing = site.critical_alerts(&format!(r#"alertname="{alert}", alertstate="firing""#));
