@@ -12,8 +12,8 @@
 //!    several new shards fail, others return until at most one shard is missing.
 //! 4. **Surge.** Ordinary replacements start one after another. The next starts while earlier shards still drain, if
 //!    the surge allows it and no pod lacks capacity. So only one new shard at a time can fail to start or wait for
-//!    capacity. Urgent replacements all start at once, as long as the number of shards stays within twice the desired
-//!    number plus one.
+//!    capacity. Shards whose login may be outdated never return from a drain, so they do not all drain at once. Urgent
+//!    replacements all start at once, as long as the number of shards stays within twice the desired number plus one.
 //! 5. **Succession.** A new shard starts with the size of a shard that it replaces. While an upgrade is stuck, a missing
 //!    shard is [copied](successor) from an earlier one.
 //! 6. **Capacity.** If a new shard does not fit, an empty shard [gives way](give_way) while another serves. The new
@@ -54,6 +54,10 @@ pub use self::{
 /// for which a proxy has not fitted into the cluster.
 #[must_use]
 pub fn plan(desired: DesiredShards, shards: &[Shard], reserved: &BTreeSet<u32>, proxy_wait: Option<Duration>) -> Plan {
+    let is_irreversible = shards.iter().any(|shard| shard.active() && shard.has_outdated_login);
+    let surge = desired.surge.min(desired.shards.saturating_sub(is_irreversible.into()));
+    let desired = DesiredShards { surge, ..desired };
+
     let selection = Selection::new(desired, shards, proxy_wait);
     let mut plan = Plan::default();
 

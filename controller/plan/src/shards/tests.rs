@@ -19,6 +19,7 @@ fn shard(text: &str) -> Shard {
     for attribute in attributes {
         match attribute {
             "old" => (one.current, one.differs) = (false, true),
+            "irreversible" => (one.current, one.differs, one.has_outdated_login) = (false, true, true),
             "urgent" => (one.cordoned, one.urgent) = (true, true),
             "interrupted" => (one.cordoned, one.urgent, one.interrupted) = (true, true, true),
             "cordoned" => one.cordoned = true,
@@ -129,6 +130,10 @@ fn surge_lets_drains_overlap_while_the_new_shards_work_and_fit() {
         (4, "0,old 1,old 2,old 3,old,drains 4,broken", ""),
         (4, "0,old 1,old 2,old 3,old,drains 4,cramped", ""),
         (4, "0,old 1,old 2,old 3,old,drains,cramped 4", ""),
+        // If no drain can be cancelled, the last old shard stays in service until another one has been deleted.
+        (4, "0,old 1,old,drains 2,old,drains 3,old,drains 4 5 6", "Create(7)"),
+        (4, "0,irreversible 1,irreversible,drains 2,irreversible,drains 3,irreversible,drains 4 5 6", ""),
+        (4, "0,irreversible 1,irreversible,drains 2,irreversible,drains 4 5 6", "Create(3)"),
         // The new version fails after it has served.
         (4, "0,old,drains 1,old,drains 2,old,drains 4,broken 5 6 7", ""),
         (4, "0,old,drains 1,old,drains 2,old,drains 4,broken 5,broken 6,broken 7", "Undrain(x-0), Undrain(x-1)"),
