@@ -8,10 +8,12 @@ mod account;
 mod autoscaling;
 mod jitsi;
 mod overlay;
+mod parse;
 mod shard;
 
 pub use self::{
     jitsi::jitsi,
+    parse::parse,
     shard::{dependencies, shard},
 };
 pub use crate::checks::{

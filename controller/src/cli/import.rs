@@ -1,7 +1,7 @@
 //! Validates the Jitsi that the `import` command produces, and determines who can join its meetings and which ports it
 //! needs.
 
-use controller_api::{Jitsi, JitsiSpec};
+use controller_api::Jitsi;
 use controller_import::{Accepted, Access};
 use controller_objects::{
     checks::variables::{UNKNOWN, may_be_true},
@@ -9,14 +9,14 @@ use controller_objects::{
     model::{JitsiModel, Problem, ShardModel},
     validate::{self, Defaults},
 };
-use serde_json::{Value, json};
+use serde_json::Value;
 
 /// Validates a Jitsi. Returns its warnings, who can join and the ports that it needs, or else its errors. The Secrets
 /// and ConfigMaps that it refers to are not checked.
 pub(super) fn check(jitsi: &Value) -> Result<Accepted, Vec<String>> {
     let describe = |problems: &[Problem]| problems.iter().map(ToString::to_string).collect::<Vec<_>>();
 
-    let jitsi = parse(jitsi)?;
+    let jitsi: Jitsi = validate::parse(jitsi)?;
     let model = validate::jitsi(&jitsi, &Defaults::default(), None).map_err(|invalid| describe(&invalid.0))?;
 
     let prosody = Environment::of_prosody(&model.sample, None);
@@ -26,24 +26,6 @@ pub(super) fn check(jitsi: &Value) -> Result<Accepted, Vec<String>> {
         access: access(&model.sample, &prosody),
         is_access_certain: is_access_certain(&model.sample, &prosody),
         ports: ports(&model),
-    })
-}
-
-/// Parses a Jitsi. Serde does not report the path of an error in a flattened field. After an error, each field of each
-/// component is therefore parsed separately, to find the invalid ones.
-fn parse(jitsi: &Value) -> Result<Jitsi, Vec<String>> {
-    serde_path_to_error::deserialize(jitsi).map_err(|error| {
-        let entries = |map: &Value| map.as_object().cloned().unwrap_or_default();
-        let mut errors = Vec::new();
-
-        for (section, fields) in entries(&jitsi["spec"]) {
-            for (field, value) in entries(&fields) {
-                let alone = serde_json::from_value::<JitsiSpec>(json!({"domain": "", &section: {&field: value}}));
-                let invalid = alone.err().filter(|error| !error.to_string().starts_with("missing field"));
-                errors.extend(invalid.map(|error| format!("spec.{section}.{field}: {error}")));
-            }
-        }
-        if errors.is_empty() { vec![error.to_string()] } else { errors }
     })
 }
 

@@ -282,7 +282,7 @@ fn unsaved_state(obstacle: &str) -> Problem {
 fn with_spec<K: DeserializeOwned>(object: &DynamicObject, spec: &Value) -> Result<Box<K>, String> {
     let mut document = json!(object);
     document["spec"] = spec.clone();
-    serde_json::from_value(document).map_err(|error| error.to_string())
+    validate::parse(&document).map_err(|errors| errors.join("; "))
 }
 
 /// Returns the last `valid` spec with the current values of the resource's [`CONTROLS`].

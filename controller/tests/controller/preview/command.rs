@@ -91,6 +91,7 @@ fn resource_is_merged_as_kubectl_does() {
         ("existingSecret: absent", "no Secret 'absent'"),
         ("shards: 101", "a number of shards"),
         ("shards: many", "spec.shards"),
+        ("jvb: {volumes: [{name: a, configMap: b}]}", "spec.jvb.volumes"),
         ("web: {replica: 2}", "spec.web.replica: unknown field"),
     ] {
         shell.expect(&format!("{MEET} '{spec}' | roompin-controller preview"), 78, &[message]);

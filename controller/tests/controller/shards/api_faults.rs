@@ -105,9 +105,10 @@ async fn malformed_object_does_not_block_others() {
     }
     let broken = api.get("apps.jit.si/v1alpha1/jitsishards/jitsi-sample-0").await.ok();
     assert_eq!(broken["spec"]["web"]["volumes"][0]["configMap"], "my-map", "the malformed shard is not modified");
+    let names_field = |(reason, text): &(String, String)| reason == "Malformed" && text.contains("spec.web.volumes: ");
     for name in ["another", "jitsi-sample-0"] {
         let events = events_about(&kit, name).await;
-        assert!(events.iter().any(|(reason, _)| reason == "Malformed"), "{name}: {events:?}");
+        assert!(events.iter().any(names_field), "{name}: {events:?}");
     }
 }
 
