@@ -115,7 +115,9 @@ async fn preview(
     };
     let mut lines = vec![format!("Jitsi {namespace}/{name} {summary}."), String::new()];
     lines.extend(outlook.lines);
-    lines.extend(capacity::check(client, namespace, &outlook.stages).await?);
+    if outlook.stages.iter().any(capacity::Demand::has_new_pods) {
+        lines.extend(capacity::report(&outlook.stages, &capacity::Cluster::read(client, namespace).await?));
+    }
 
     notes.extend(outlook.notes);
     lines.extend((!notes.is_empty()).then(String::new));

@@ -1,6 +1,12 @@
 //! Checks whether the pods of a rollout fit into the namespace's quotas and onto the nodes.
 
-use std::collections::{BTreeMap, BTreeSet};
+mod cluster;
+mod usage;
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    fmt,
+};
 
 use controller_api::GroupKind;
 use controller_objects::{
@@ -9,22 +15,15 @@ use controller_objects::{
     quantity,
 };
 use controller_plan::{count, scaling::GroupModel};
-use k8s_openapi::api::core::v1::{Node, Pod, ResourceQuota};
-use kube::{
-    Api, Client, Resource,
-    api::{ApiResource, DynamicObject, ListParams, ObjectMeta},
-};
 use serde_json::{Value, json};
 
-use super::{Error, fields};
-use crate::{apply::read, kube_client::cache::matches};
-
-/// Number of objects in one page of a list. The preview can share the controller's memory limit.
-const PAGE_SIZE: u32 = 100;
-const LACK: &str = "NOT ENOUGH";
-
-/// Amounts by their names in a quota, such as `pods` and `requests.cpu`.
-type Usage = BTreeMap<String, f64>;
+pub(super) use self::cluster::Cluster;
+use self::{
+    cluster::Running,
+    usage::{Usage, add, allocatable, amount, container_usage, exceeds, items, show, usage},
+};
+use super::fields;
+use crate::kube_client::cache::matches;
 
 /// Equal pods.
 #[derive(Clone)]
@@ -51,11 +50,23 @@ struct Moment {
     freed: BTreeSet<usize>,
 }
 
-struct Running {
-    /// The labels, if the pod is in the Jitsi's namespace.
-    own: Option<ObjectMeta>,
-    node: String,
-    usage: Usage,
+/// Whether a quota or the nodes have room for the rollout. The text gives the details.
+enum Verdict {
+    Enough(String),
+    Lacking(String),
+    Unknown(String),
+    Forbidden(&'static str),
+}
+
+impl fmt::Display for Verdict {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Enough(text) => f.write_str(text),
+            Self::Lacking(what) => write!(f, "NOT ENOUGH {what}"),
+            Self::Unknown(what) => write!(f, "unknown for {what}"),
+            Self::Forbidden(what) => write!(f, "unknown, because this user may not list {what}"),
+        }
+    }
 }
 
 impl Pods {
@@ -95,57 +106,26 @@ pub(crate) fn group_pod(model: &ShardModel, kind: GroupKind) -> Option<(&GroupMo
     group.launch.then(|| (group, json!(pod.spec)))
 }
 
-/// Returns the report on the capacity, or nothing if no stage needs a new pod.
-pub(super) async fn check(client: &Client, namespace: &str, stages: &[Demand]) -> Result<Vec<String>, Error> {
-    if stages.iter().all(|stage| stage.rolling.is_empty() && stage.pods.iter().all(|pods| pods.count == Some(0))) {
-        return Ok(Vec::new());
-    }
+/// Returns the report on the capacity.
+pub(super) fn report(stages: &[Demand], cluster: &Cluster) -> Vec<String> {
+    let moments: Vec<_> = stages.iter().flat_map(|stage| stage.moments(&cluster.pods)).collect();
+    let peak = peak(&moments, &cluster.pods, cluster.nodes.as_deref());
 
-    let running = |pod: DynamicObject| {
-        let has_ended = matches!(pod.data["status"]["phase"].as_str(), Some("Succeeded" | "Failed"));
-        let is_own = pod.metadata.namespace.as_deref() == Some(namespace);
-        (!has_ended).then(|| Running {
-            node: pod.data["spec"]["nodeName"].as_str().unwrap_or_default().to_owned(),
-            usage: usage(&pod.data["spec"]),
-            own: is_own.then(|| ObjectMeta { labels: pod.metadata.labels.clone(), ..ObjectMeta::default() }),
-        })
-    };
-    let (sees_all_pods, pods) = match list::<Pod, _>(client, None, running).await? {
-        Some(pods) => (true, pods),
-        None => (false, list::<Pod, _>(client, Some(namespace), running).await?.unwrap_or_default()),
-    };
-    let nodes = list::<Node, _>(client, None, usable_node).await?;
-    let quotas = list::<ResourceQuota, _>(client, Some(namespace), |quota| Some(json!(quota))).await?;
-
-    let moments: Vec<_> = stages.iter().flat_map(|stage| stage.moments(&pods)).collect();
-    let peak = peak(&moments, &pods, nodes.as_deref());
-
-    let of_quotas = match quotas {
-        None => vec!["unknown, because this user may not list ResourceQuotas".to_owned()],
-        Some(quotas) if quotas.is_empty() => vec!["none".to_owned()],
+    let of_quotas = match cluster.quotas.as_deref() {
+        None => vec![Verdict::Forbidden("ResourceQuotas")],
+        Some([]) => vec![Verdict::Enough("none".to_owned())],
         Some(quotas) => quotas.iter().map(|quota| quota_verdict(quota, &peak, &moments)).collect(),
     };
-    let unplaced =
-        nodes.as_ref().map(|nodes| moments.iter().map(|moment| moment.unplaced(&pods, nodes)).max_by_key(Vec::len));
-    let of_nodes = match unplaced.map(Option::unwrap_or_default) {
-        None => "unknown, because this user may not list nodes".to_owned(),
-        Some(unplaced) if !unplaced.is_empty() => format!(
-            "{LACK} for {} ({}), unless a node autoscaler adds nodes",
-            count(unplaced.len() as u64, "pod"),
-            fields::list(&Vec::from_iter(BTreeSet::from_iter(unplaced)))
-        ),
-        Some(_) if !sees_all_pods => "unknown, because this user may not list the pods of other namespaces".to_owned(),
-        Some(_) => "enough. Affinity, host ports and volumes were not checked".to_owned(),
-    };
+    let of_nodes = node_verdict(cluster, &moments);
 
     let [number, cpu, memory] = ["pods", "requests.cpu", "requests.memory"].map(|name| show(name, amount(&peak, name)));
     let mut lines = vec![format!("Extra capacity at the peak: pods {number}, CPU {cpu}, memory {memory}.")];
     lines.extend(of_quotas.iter().map(|verdict| format!("  Quota: {verdict}.")));
     lines.push(format!("  Nodes: {of_nodes}."));
-    if of_quotas.iter().chain([&of_nodes]).any(|verdict| verdict.starts_with(LACK)) {
+    if of_quotas.iter().chain([&of_nodes]).any(|verdict| matches!(verdict, Verdict::Lacking(_))) {
         lines.push("  Without that capacity, the rollout takes longer, or waits until a shard is empty.".to_owned());
     }
-    Ok(lines)
+    lines
 }
 
 fn peak(moments: &[Moment], running: &[Running], nodes: Option<&[Value]>) -> Usage {
@@ -157,35 +137,11 @@ fn peak(moments: &[Moment], running: &[Running], nodes: Option<&[Value]>) -> Usa
     peak
 }
 
-/// Lists objects page by page, and keeps what `reduce` returns. Returns `None` if that is forbidden.
-async fn list<K: Resource<DynamicType = ()>, T>(
-    client: &Client,
-    namespace: Option<&str>,
-    reduce: impl Fn(DynamicObject) -> Option<T>,
-) -> Result<Option<Vec<T>>, Error> {
-    let resource = ApiResource::erase::<K>(&());
-    let api: Api<DynamicObject> = match namespace {
-        Some(namespace) => Api::namespaced_with(client.clone(), namespace, &resource),
-        None => Api::all_with(client.clone(), &resource),
-    };
-
-    let mut params = ListParams::default().limit(PAGE_SIZE);
-    let mut all = Vec::new();
-    loop {
-        let page = match read(&format!("list {}", resource.plural), api.list(&params)).await {
-            Err(error) if error.label() == "forbidden" => return Ok(None),
-            page => page?,
-        };
-        all.extend(page.items.into_iter().filter_map(&reduce));
-
-        params.continue_token = page.metadata.continue_.filter(|token| !token.is_empty());
-        if params.continue_token.is_none() {
-            return Ok(Some(all));
-        }
-    }
-}
-
 impl Demand {
+    pub(super) fn has_new_pods(&self) -> bool {
+        !self.rolling.is_empty() || self.pods.iter().any(|pods| pods.count != Some(0))
+    }
+
     /// Returns the moments at which the first and the last of the rolling pods start. One of them needs the most.
     fn moments(&self, running: &[Running]) -> [Moment; 2] {
         let selected = |selector: &String| -> Vec<usize> {
@@ -256,7 +212,24 @@ impl Moment {
     }
 }
 
-fn quota_verdict(quota: &Value, peak: &Usage, moments: &[Moment]) -> String {
+fn node_verdict(cluster: &Cluster, moments: &[Moment]) -> Verdict {
+    let Some(nodes) = &cluster.nodes else { return Verdict::Forbidden("nodes") };
+    let unplaced = moments.iter().map(|moment| moment.unplaced(&cluster.pods, nodes)).max_by_key(Vec::len);
+
+    match unplaced.filter(|unplaced| !unplaced.is_empty()) {
+        Some(unplaced) => Verdict::Lacking(format!(
+            "for {} ({}), unless a node autoscaler adds nodes",
+            count(unplaced.len() as u64, "pod"),
+            fields::list(&Vec::from_iter(BTreeSet::from_iter(unplaced)))
+        )),
+        None if cluster.has_all_pods => {
+            Verdict::Enough("enough. Affinity, host ports and volumes were not checked".to_owned())
+        }
+        None => Verdict::Forbidden("the pods of other namespaces"),
+    }
+}
+
+fn quota_verdict(quota: &Value, peak: &Usage, moments: &[Moment]) -> Verdict {
     let pods = moments.iter().flat_map(|moment| &moment.pods).filter(|pods| pods.count != Some(0));
     let is_scoped = !quota["spec"]["scopes"].is_null() || !quota["spec"]["scopeSelector"].is_null();
 
@@ -284,23 +257,12 @@ fn quota_verdict(quota: &Value, peak: &Usage, moments: &[Moment]) -> String {
 
     let name = quota["metadata"]["name"].as_str().unwrap_or_default();
     if !lacking.is_empty() {
-        format!("{LACK} {} in {name}", lacking.join(", "))
+        Verdict::Lacking(format!("{} in {name}", lacking.join(", ")))
     } else if unknown.is_empty() {
-        format!("enough in {name}")
+        Verdict::Enough(format!("enough in {name}"))
     } else {
-        format!("unknown for {} in {name}", fields::list(&unknown))
+        Verdict::Unknown(format!("{} in {name}", fields::list(&unknown)))
     }
-}
-
-/// Returns what scheduling depends on, if the node takes new pods.
-fn usable_node(node: DynamicObject) -> Option<Value> {
-    let DynamicObject { metadata, data, .. } = node;
-    let is_ready = items(&data["status"]["conditions"]).any(|one| one["type"] == "Ready" && one["status"] == "True");
-
-    (is_ready && data["spec"]["unschedulable"] != true).then(|| {
-        let (taints, allocatable) = (&data["spec"]["taints"], &data["status"]["allocatable"]);
-        json!({"name": metadata.name, "labels": metadata.labels, "taints": taints, "allocatable": allocatable})
-    })
 }
 
 fn is_eligible(node: &Value, pod: &Value) -> bool {
@@ -315,68 +277,10 @@ fn is_eligible(node: &Value, pod: &Value) -> bool {
         && items(&node["taints"]).all(|taint| taint["effect"] == "PreferNoSchedule" || tolerates(taint))
 }
 
-fn allocatable(node: &Value) -> Usage {
-    let name = |name: &str| if name == "pods" { name.to_owned() } else { format!("requests.{name}") };
-    amounts(&node["allocatable"]).map(|(resource, amount)| (name(resource), amount)).collect()
-}
-
-/// Returns what a pod counts for. Its init containers run one by one, apart from sidecars.
-fn usage(pod: &Value) -> Usage {
-    let (sidecars, others): (Vec<_>, Vec<_>) =
-        items(&pod["initContainers"]).partition(|container| container["restartPolicy"] == "Always");
-
-    let mut sum = Usage::from([("pods".to_owned(), 1.0)]);
-    items(&pod["containers"]).chain(sidecars).for_each(|container| add(&mut sum, &container_usage(container), 1.0));
-    for (name, amount) in others.into_iter().flat_map(container_usage) {
-        let total = sum.entry(name).or_default();
-        *total = total.max(amount);
-    }
-    sum
-}
-
-/// A limit is the default of its request. Disk space is left out, because the controller drops a request that fails.
-fn container_usage(container: &Value) -> Usage {
-    let mut usage = Usage::new();
-    for (prefix, field) in [("limits", "limits"), ("requests", "limits"), ("requests", "requests")] {
-        let amounts = amounts(&container["resources"][field]).filter(|(name, _)| *name != "ephemeral-storage");
-        usage.extend(amounts.map(|(name, amount)| (format!("{prefix}.{name}"), amount)));
-    }
-    usage
-}
-
-fn items(list: &Value) -> impl Iterator<Item = &Value> {
-    list.as_array().into_iter().flatten()
-}
-
-fn amounts(map: &Value) -> impl Iterator<Item = (&str, f64)> {
-    map.as_object().into_iter().flatten().filter_map(|(name, value)| Some((name.as_str(), quantity::amount(value)?)))
-}
-
-fn amount(usage: &Usage, name: &str) -> f64 {
-    usage.get(name).copied().unwrap_or_default()
-}
-
-fn add(sum: &mut Usage, usage: &Usage, times: f64) {
-    for (name, amount) in usage {
-        *sum.entry(name.clone()).or_default() += times * amount;
-    }
-}
-
-/// The tolerance is below a millicore, and above the rounding errors of a sum.
-fn exceeds(needed: f64, left: f64) -> bool {
-    needed > left.max(0.0) + 1e-4
-}
-
-fn show(name: &str, amount: f64) -> String {
-    if name.ends_with("memory") {
-        format!("{:.0}Mi", amount / 1_048_576.0)
-    } else {
-        ((amount * 1000.0).round() / 1000.0).to_string()
-    }
-}
-
 #[cfg(test)]
 mod tests {
+    use kube::api::ObjectMeta;
+
     use super::*;
 
     #[test]

@@ -15,7 +15,7 @@ use crate::{apply::ownership::COMPONENT, reconcile::Step};
 
 #[derive(Default)]
 pub(crate) struct Effects {
-    /// Why Prosody and Jicofo do not restart yet.
+    /// The condition on which the restart of Prosody and Jicofo waits.
     pub(crate) waits_for: Option<String>,
     pub(crate) restarts: bool,
     pub(crate) lines: Vec<String>,
@@ -109,7 +109,7 @@ impl Effects {
         restarts || resized.is_some()
     }
 
-    /// Says how a component restarts, and what that means for calls.
+    /// Describes the restart of a component, and its effect on calls.
     fn manner(&self, component: &str) -> &'static str {
         match component {
             "prosody" | "jicofo" | "visitors" if self.waits_for.is_some() => "once the shard is empty",

@@ -18,7 +18,7 @@ use crate::{
     reconcile::{Context, runner::Observation},
 };
 
-/// What happens to the Jitsi's shards.
+/// The changes to the Jitsi's shards that affect a shard's groups.
 #[derive(Clone, Copy)]
 pub(in crate::reconcile) struct Circumstances {
     /// Whether this shard gets a new spec. If not, its groups change their sizes only with the load.
