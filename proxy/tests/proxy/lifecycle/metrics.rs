@@ -155,7 +155,9 @@ async fn metrics_reflect_every_kind_of_event() {
     // The series of a removed shard are deleted. If it still has a tunnel, they are deleted when the tunnel closes.
     assert!(proxy.reload(&with(&fixed([&a]), "{}")).await);
     let about = |m: &Metrics, name: &str| {
-        ["shard", "to", "from"].iter().any(|label| m.0.contains(&format!("{label}=\"{name}\"")))
+        // The report of an incident outlasts its shard.
+        let mut series = m.0.lines().filter(|line| !line.starts_with(r#"roompin_findings{kind="incident""#));
+        series.any(|line| ["shard", "to", "from"].iter().any(|label| line.contains(&format!("{label}=\"{name}\""))))
     };
     proxy.until_metrics("the series of b are gone", |m| !about(m, "b")).await;
     let d = stub("d").await;
