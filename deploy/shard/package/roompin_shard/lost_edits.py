@@ -20,6 +20,6 @@ def _compare(_versions: tuple[tuple[str, int], ...]) -> list[str]:
     """Planning reads the whole site, so it is repeated only after one of the edited files has changed."""
     stored = state.load()
     shard = Shard(stored.options)
-    with suppress(Problem, Refusal):
+    with suppress(Problem, Refusal, OSError):
         commands.plan(shard, stored, None, commands.Mode())
     return [path for path in shard.workspace.lacking_edits() if path in stored.edited_paths]

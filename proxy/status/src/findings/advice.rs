@@ -22,6 +22,7 @@ pub enum Advice {
     EnableResumption,
     TrustProxies,
     NameBridge,
+    RestoreEdits,
 }
 
 impl Advice {
@@ -122,6 +123,9 @@ impl Advice {
 
             (Self::NameBridge, Systemd) => "Run 'roompin-shard setup --name SHARD --restart' there.",
             (Self::NameBridge, _) => "Put the shard's name into its bridge's server-id, and restart the bridge.",
+
+            (Self::RestoreEdits, Systemd) => "Run 'sudo roompin-shard setup' there.",
+            (Self::RestoreEdits, _) => "Set up the shard again.",
         }
     }
 }
@@ -139,8 +143,16 @@ mod tests {
     #[test]
     fn advice_names_only_the_tools_of_its_installation() {
         let of_proxy = [CorrectFile, Upgrade, Restart, StartNewProcess, ReachReplica];
-        let of_shard =
-            [ReachShard, InstallModule, UpdateModule, InstallKey, EnableResumption, TrustProxies, NameBridge];
+        let of_shard = [
+            ReachShard,
+            InstallModule,
+            UpdateModule,
+            InstallKey,
+            EnableResumption,
+            TrustProxies,
+            NameBridge,
+            RestoreEdits,
+        ];
         let foreign = [
             (Systemd, OF_KUBERNETES.to_vec()),
             (Container, [&OF_DEBIAN[..], &OF_KUBERNETES].concat()),

@@ -57,7 +57,7 @@ pub(super) fn check(
     }
     check_coverage(settings, facts, shard, found);
     found.extend(shard.seen.pairing.iter().flat_map(check_pairing));
-    found.extend(shard.seen.pairing.as_ref().and_then(check_edits));
+    found.extend(shard.seen.pairing.as_ref().and_then(|report| check_edits(facts, report)));
 
     if let Some(health) = facts.health() {
         check_prosody(settings, facts, health, shard, found);
@@ -73,10 +73,10 @@ fn check_pairing(pairing: &Pairing) -> impl Iterator<Item = Finding> {
     pairing.findings.iter().take(MAX_PAIRING_FINDINGS).map(finding)
 }
 
-fn check_edits(pairing: &Pairing) -> Option<Finding> {
+fn check_edits(facts: &ShardFacts<'_>, pairing: &Pairing) -> Option<Finding> {
     let paths = Some(&pairing.lost_edits).filter(|paths| !paths.is_empty())?;
-    let cause = format!("edits of 'roompin-shard setup' are missing in {}", paths.join(", "));
-    Some(Warning.finding("lost_edits", cause, "Run 'sudo roompin-shard setup' there."))
+    let cause = format!("edits of its setup are missing in {}", paths.join(", "));
+    Some(Warning.finding("lost_edits", cause, facts.advise(Advice::RestoreEdits)))
 }
 
 /// Returns the cure for a fault. If the shard module has found the cause, a restart alone would not help.
