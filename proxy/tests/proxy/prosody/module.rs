@@ -1,9 +1,11 @@
 //! With the shard module, a meeting keeps its rules and roles. The tests use real Prosody and two replicas.
 
+mod accounts;
 mod admission;
 mod bridges;
 mod calls;
 mod content;
+mod drain;
 mod feed;
 mod loader;
 mod outages;
