@@ -40,10 +40,13 @@ impl Watch {
         if let Some(reason) = obstacle(shard, members) {
             return Occupancy::InUse(reason);
         }
-        if shard.rooms == Some(0) {
+
+        // A meeting can outlast its pin, for example after a restart of the only replica.
+        let has_rooms = shard.rooms != Some(0);
+        if !has_rooms && shard.meetings.is_none_or(|meetings| meetings == 0) {
             return Occupancy::Empty;
         }
-        if shard.participants.is_none() {
+        if has_rooms && shard.participants.is_none() {
             return Occupancy::InUse("its participants are unknown, so the pins of its rooms must expire".into());
         }
 
@@ -54,7 +57,7 @@ impl Watch {
         if has_lasted(self.ended_since, REPORT_DELAY) {
             Occupancy::Abandoned { min_idle: REPORT_DELAY }
         } else if has_lasted(self.disconnected_since, RECONNECT_TIMEOUT) {
-            Occupancy::Abandoned { min_idle: RECONNECT_TIMEOUT }
+            if has_rooms { Occupancy::Abandoned { min_idle: RECONNECT_TIMEOUT } } else { Occupancy::Empty }
         } else {
             Occupancy::InUse("no participant is connected, but one may be reconnecting".into())
         }
@@ -124,7 +127,7 @@ mod tests {
 
     #[test]
     fn only_the_report_that_all_meetings_have_ended_shortens_the_wait() {
-        for doubt in [json!({"meetings": 1}), json!({"meetings": null})] {
+        for doubt in [json!({"meetings": 1}), json!({"meetings": 1, "rooms": 0}), json!({"meetings": null})] {
             assert_eq!(abandoned_at(&json!({"meetings": 0}), &doubt, (3, 20)), Some(25), "{doubt}");
             assert_eq!(abandoned_at(&json!({"meetings": 0}), &doubt, (0, 600)), Some(70), "{doubt}");
         }
