@@ -36,7 +36,8 @@ services:
       - |
         IFS=', '
         trap exit TERM
-        find_bridge() { getent ahostsv4 jvb | sed 's/ .*//; q'; }
+        # The dot keeps a search domain from supplying another host while the bridge is stopped.
+        find_bridge() { getent ahostsv4 jvb. | sed 's/ .*//; q'; }
 
         configure() {
           printf '%s\n' no-udp no-tls no-dtls no-cli no-tcp-relay no-multicast-peers \

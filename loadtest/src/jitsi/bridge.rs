@@ -47,6 +47,8 @@ pub(crate) struct Options {
     nickname: String,
     #[arg(long, env = "JVB_PORT")]
     port: u16,
+    #[arg(long, default_value_t = 8080)]
+    rest_port: u16,
     /// Addresses advertised to participants, each with `#port` if the port differs from the local one
     #[arg(long, env = "JVB_ADVERTISE_IPS", value_delimiter = ',')]
     advertise: Vec<String>,
@@ -98,7 +100,7 @@ type Shared = Arc<Mutex<State>>;
 pub(crate) async fn run(options: Options) -> anyhow::Result<bool> {
     let state = Shared::default();
     let socket = UdpSocket::bind(("0.0.0.0", options.port)).await?;
-    let server = axum::serve(TcpListener::bind("0.0.0.0:8080").await?, routes(state.clone()));
+    let server = axum::serve(TcpListener::bind(("0.0.0.0", options.rest_port)).await?, routes(state.clone()));
     let signalling = async {
         loop {
             let stream = options.brewery.join("jvb", &options.password, &options.nickname).await;
