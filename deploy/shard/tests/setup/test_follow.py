@@ -7,6 +7,7 @@ import re
 import shutil
 import time
 from contextlib import redirect_stdout
+from dataclasses import replace
 from unittest.mock import patch
 
 from cryptography.fernet import Fernet
@@ -331,10 +332,15 @@ class Follow(FollowTest):
 
 class Mistake(FollowTest):
     def test_file_waits_until_its_service_has_loaded_it_on_the_first_machine(self):
+        self.write("first", "etc/nginx/meet.test", "expires 1h;")
+        self.edit("first", SITE, "proxy_http_version", "include meet.test; proxy_http_version")
+        self.sync()
+
         for name, command in [
             (JICOFO, "restart jicofo"),
             (PROSODY, "restart prosody"),
             (SITE, "reload nginx"),
+            ("etc/nginx/meet.test", "reload nginx"),
             ("etc/turnserver.conf", "restart coturn"),
             (YAML, "reload roompin-proxy"),
         ]:
@@ -363,6 +369,15 @@ class Mistake(FollowTest):
 
             self.write("first", name, good)
             self.assertEqual(self.sync(), "")
+
+    def test_files_from_before_an_upgrade_count_as_tried(self):
+        self.use("first")
+        state.STATE_FILE.write_text(replace(state.load(), received={}).to_file().text)
+        self.unloaded = ["coturn"]
+        self.sync()
+
+        self.write("first", LOGO, "Hill School")
+        self.assertEqual((self.sync(), self.text(LOGO)), ("", "Hill School"))
 
     def test_accounts_passwords_and_certificates_do_not_wait(self):
         self.write("first", "etc/nginx/users", "ann")
@@ -489,6 +504,9 @@ class Restore(FollowTest):
         self.version = "0"
         self.assertIn("0 on shard-1. Upgrade the older one", self.keep("shard-2", status=1))
         self.assertIsNone(self.text(BOB))
+
+        self.run_command("setup", "--alone")
+        self.assertIn("first of two machines", self.keep("shard-1", status=1))
 
     def test_machine_that_joins_keeps_the_certificate_that_it_renews(self):
         self.run_command("setup", "--alone")

@@ -60,7 +60,7 @@ def run() -> None:
 def keep(stored: State, name: str, mode: Mode) -> None:
     """The first machine takes the second's files if those are chosen. The second then follows it again."""
     local, shard = stored.options.local, Shard(stored.options)
-    if not local or local.is_copy or name not in (stored.options.name, local.peer_name):
+    if not local or not local.peer or local.is_copy or name not in (stored.options.name, local.peer_name):
         raise Problem("Run this command on the first of two machines, with the name of one of their shards.")
 
     outcome = Outcome([], [], {})

@@ -22,22 +22,29 @@ def obstacles(shard: Shard, state: State, entries: Entries) -> list[str]:
     if not (settings := sorted(path for path in changed if not site_files.is_account(path))):
         return []
 
+    # Version 0.4.0 has sent its files without recording them.
+    if state.received and (reason := _reason_to_wait(shard, settings)):
+        return [reason]
+
+    commands.commit_with_state(replace(state, received=digests), [], lambda: None)
+    return []
+
+
+def _reason_to_wait(shard: Shard, settings: list[Path]) -> str:
     for path in settings:
         unit = site_files.service(shard, path)
-        # Only these files of nginx and the proxy wait for a reload.
-        if not unit or unit in services.RELOADED and path.suffix not in (".conf", ".yaml", ""):
+        # nginx and the proxy read their other files without a reload.
+        is_configuration = path.suffix in (".conf", ".yaml") or path.is_relative_to(shard.etc / "nginx")
+        if not unit or unit in services.RELOADED and not is_configuration:
             continue
 
         changed_at = next(it for it in (path, *path.parents) if it.exists()).lstat().st_ctime
         if not changed_at < (services.loaded_at(unit) or 0) < time.time() - START_DELAY:
             command = " ".join(services.restart_commands([unit])[0])
-            return [f"The first machine has not run with its new {path} yet. Run 'sudo {command}' there."]
+            return f"The first machine has not run with its new {path} yet. Run 'sudo {command}' there."
 
-    if fault := _fault(shard.options.name):
-        return [f"The first machine's shard does not work ({fault}). Check {settings[0]} and other changes there."]
-
-    commands.commit_with_state(replace(state, received=digests), [], lambda: None)
-    return []
+    fault = _fault(shard.options.name)
+    return fault and f"The first machine's shard does not work ({fault}). Check {settings[0]} and other changes there."
 
 
 def _fault(name: str) -> str:
