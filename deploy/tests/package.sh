@@ -150,7 +150,11 @@ until_verdict() { timeout 90 sh -c "until roompin-proxy ctl status --brief | gre
 grep -v '^jitsi:' /tmp/good.yaml > $config
 systemctl restart roompin-proxy
 until_verdict healthy
-roompin-alarm on on-call+jitsi@example.org
+install -D /dev/null /etc/cron.d/roompin-mail
+shared=$(ls /etc/roompin)
+roompin-alarm on on-call+jitsi@example.org | grep 'Delete /etc/cron.d/roompin-mail'
+# A second machine would copy a file from there.
+[[ $(ls /etc/roompin) == "$shared" ]]
 one_mail '^Subject: .*: healthy' '2 of 2 shards ready'
 dpkg --install "$new"
 systemctl is-active roompin-alarm.timer
@@ -183,10 +187,10 @@ one_mail '^Subject: .*: no status' 'The service is stopped'
 systemctl start roompin-proxy
 
 step 'removed, it leaves its configuration; purged, nothing'
-dpkg --remove roompin
+dpkg --remove roompin 2>&1 | grep 'roompin-mail needs this package'
 fails systemctl --quiet is-active roompin-alarm.timer
-[[ -z $(find /etc /var/lib -name 'roompin-alarm*') && ! -e /etc/roompin/alarm ]]
-rm -r /usr/sbin/sendmail /tmp/mail
+[[ -z $(find /etc /var/lib -name 'roompin-alarm*') ]]
+rm -r /usr/sbin/sendmail /tmp/mail /etc/cron.d/roompin-mail
 fails systemctl --quiet is-active roompin-proxy
 fails systemctl --quiet is-active $instance
 [[ -e $config ]]

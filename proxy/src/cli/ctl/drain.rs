@@ -10,10 +10,11 @@ use std::{
 };
 
 use proxy_api::{
-    rooms::RoomList,
+    rooms::{Explanation, RoomList, RoomView},
     shards::{ShardState, ShardView},
 };
 use reqwest::Method;
+use router_core::preference::Preference;
 use serde::de::IgnoredAny;
 
 use self::occupancy::{Occupancy, Watch};
@@ -64,13 +65,21 @@ pub(super) async fn wait_until_empty(
 }
 
 /// Unpins one page of the shard's rooms. A room with a recent request stays, because a participant may be joining it.
-async fn unpin_idle_rooms(client: &Client, shard: &str, min_idle: Duration) -> Result<(), CtlError> {
+pub(super) async fn unpin_idle_rooms(client: &Client, shard: &str, min_idle: Duration) -> Result<(), CtlError> {
+    let is_idle = |pin: &RoomView| pin.shard == shard && pin.tunnels == 0 && pin.idle_s >= min_idle.as_secs();
     let path = format!("/v1/rooms?shard={}&sort=idle&limit={PAGE_SIZE}", percent_encode(shard, false));
     let list: RoomList = client.get(&path).await?;
 
-    for room in list.rooms.iter().filter(|room| room.tunnels == 0 && room.idle_s >= min_idle.as_secs()) {
-        let path = format!("/v1/rooms/{}", percent_encode(&room.key, false));
-        match client.send::<IgnoredAny>(Method::DELETE, &path, None).await {
+    for key in list.rooms.iter().filter(|pin| is_idle(pin)).map(|pin| percent_encode(&pin.key, false)) {
+        // Unpinning closes a room's tunnels. Since the list was made, a meeting may have started in the room, through
+        // any replica and on any shard.
+        let room: Explanation<Preference> = client.get(&format!("/v1/explain?room={key}")).await?;
+        let is_empty = room.participants == Some(0) && room.silent_replicas == Some(0);
+        if !is_empty || !room.pin.as_ref().is_some_and(is_idle) {
+            continue;
+        }
+
+        match client.send::<IgnoredAny>(Method::DELETE, &format!("/v1/rooms/{key}"), None).await {
             // The pin may have expired meanwhile.
             Ok(_) | Err(CtlError::Refused { status: 404, .. }) => {}
             Err(error) => return Err(error),

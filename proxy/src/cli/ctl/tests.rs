@@ -5,13 +5,17 @@ use std::{
     io::{Read, Write},
     net::TcpListener,
     thread::{self, JoinHandle},
+    time::Duration,
 };
 
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 use testkit::repository::{read, released};
 
-use super::{client::percent_encode, show};
+use super::{
+    client::{Client, Target, percent_encode},
+    drain, show,
+};
 
 fn parse<T: DeserializeOwned>(json: Value) -> T {
     serde_json::from_value(json).unwrap()
@@ -308,6 +312,33 @@ fn drain_waits_until_the_shard_is_known_to_be_empty() {
         let (is_empty, _, err) = ctl(&address, &line.split(' ').collect::<Vec<_>>());
         assert!(!is_empty && err.contains(expected), "{line}: {err}");
     }
+}
+
+#[tokio::test]
+async fn drain_unpins_no_room_that_has_been_used_since_it_was_listed() {
+    let pin = |key: &str, shard: &str, idle_s: u64| json!({"key": key, "shard": shard, "idle_s": idle_s});
+    let room = |pin: Value, participants: u64, silent_replicas: u64| {
+        (200, json!({"pin": pin, "participants": participants, "silent_replicas": silent_replicas}))
+    };
+    let listed = ["joined", "unknown", "requested", "moved", "expired", "idle"].map(|key| pin(key, "a", 9));
+
+    let (address, requests) = port([
+        (200, json!({"rooms": listed})),
+        room(pin("joined", "a", 9), 1, 0),
+        room(pin("unknown", "a", 9), 0, 1),
+        room(pin("requested", "a", 0), 0, 0),
+        room(pin("moved", "b", 9), 0, 0),
+        room(Value::Null, 0, 0),
+        room(pin("idle", "a", 9), 0, 0),
+        (200, json!({})),
+    ]);
+    let client = Client::new(Target { address, token: None, problem: None, file: None }).unwrap();
+    drain::unpin_idle_rooms(&client, "a", Duration::from_secs(5)).await.unwrap();
+
+    let requests = requests.join().unwrap();
+    let deletions: Vec<_> =
+        requests.iter().filter_map(|head| head.strip_prefix("DELETE ")?.split(' ').next()).collect();
+    assert_eq!(deletions, ["/v1/rooms/idle"]);
 }
 
 // Uses real sockets.
