@@ -24,6 +24,20 @@ class Configuration:
     websocket: str = ""
 
 
+# These two are compared only on Debian.
+LONGER_PREFIX = Configuration(
+    {"/audit/a.txt": 200, "/audit/open/a.txt": 200},
+    server="location ^~ /audit/ { access_log off; return 200; } location /audit/open/ { return 200; }",
+)
+FORMAT_WITH_THE_SITES_VARIABLE = Configuration(
+    {"/team/ --http1.1": 200, "/ --http1.1": 200},
+    http="map $team $label { default team-$team; } log_format teams '$remote_addr $request $status $label';",
+    server="""
+        set $team none;
+        location = /team/ { set $team blue; return 200; }
+        access_log own.log teams;""",
+)
+
 CONFIGURATIONS = {
     "defaults": Configuration(
         {
@@ -145,6 +159,14 @@ CONFIGURATIONS = {
             log_format private '$remote_addr $host $uri $server_protocol $ssl_protocol $status';
             map $uri $is_logged { ~\.js$ 0; default 1; }""",
         server="access_log own.log private if=$is_logged;",
+    ),
+    "log_whose_condition_the_site_sets": Configuration(
+        {"/ --http1.1": 200, "/ --http1.1 -A scanner": 200, "/quiet --http1.1": 200, f"{BOSH} --http1.1": 200},
+        server="""
+            set $is_logged 1;
+            if ($http_user_agent = scanner) { set $is_logged 0; }
+            location = /quiet { set $is_logged 0; return 200; }
+            access_log own.log combined if=$is_logged;""",
     ),
     "logs_of_locations": Configuration(
         {

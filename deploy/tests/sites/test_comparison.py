@@ -5,7 +5,7 @@ import shlex
 import subprocess
 
 import hosts
-from configurations import CONFIGURATIONS, Configuration
+from configurations import CONFIGURATIONS, FORMAT_WITH_THE_SITES_VARIABLE, LONGER_PREFIX, Configuration
 from hosts import CLIENT, WEB
 from support import SITE
 
@@ -148,6 +148,12 @@ class Debian(Comparison, hosts.Host):
         site = JITSI.replace("@SERVER@", configuration.server).replace("@WEBSOCKET@", configuration.websocket)
         self.write(SITE, f"server {{\nlisten 443 ssl http2; server_name meet.test; {tls}\n{site}}}\n")
         self.configure_site(configuration, "include conf.d/*.conf; include sites-enabled/*;")
+
+    def test_longer_prefix_keeps_its_log(self) -> None:
+        self.compare(LONGER_PREFIX)
+
+    def test_log_keeps_the_variables_that_the_site_sets(self) -> None:
+        self.compare(FORMAT_WITH_THE_SITES_VARIABLE)
 
 
 class Compose(Comparison, hosts.Host):
