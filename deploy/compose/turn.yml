@@ -50,17 +50,16 @@ services:
           for address in $$OTHER_BRIDGES; do echo "allowed-peer-ip=$$address"; done
         }
 
-        # coturn cannot change its rules, so it starts again if the bridge's container gets another address.
-        bridge=$$(find_bridge)
+        # coturn cannot change its rules, so it starts again when the bridge's container gets or loses its address.
         while :; do
+          bridge=$$(find_bridge)
           configure >/tmp/turnserver.conf
           turnserver -c /tmp/turnserver.conf &
 
           # The container ends if coturn does.
-          until current=$$(find_bridge) && [ "$${current:-$$bridge}" != "$$bridge" ]; do
+          while [ "$$(find_bridge)" = "$$bridge" ]; do
             kill -0 $$!
             sleep 1
           done
           kill -KILL $$! && wait
-          bridge=$$current
         done

@@ -21,6 +21,8 @@ def settings(shard: Shard, address: str) -> str:
         raise Problem("This machine is not a shard yet. Run `roompin-shard setup` first.")
     if address in (*network.interface_addresses(), shard.options.peer):
         raise Problem(f"{address} belongs to a shard. Name the new bridge's machine.")
+    if network.public([address]):
+        raise Problem(f"{address} is not a private address, but the bridge cannot verify Prosody's certificate.")
 
     jicofo = shard.etc / "jitsi/jicofo/jicofo.conf"
     sctp = hocon.parse(shard.workspace.open(jicofo)).settings.get("jicofo.sctp.enabled") if jicofo.exists() else None

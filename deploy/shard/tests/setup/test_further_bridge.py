@@ -1,4 +1,4 @@
-"""The command `bridge`, and the guide's command for a recorder. `make test-jitsi ARGS=bridge` has a real bridge."""
+"""The command `bridge`, and the guide's commands for Debian. `make test-jitsi ARGS=bridge` has a real bridge."""
 
 import os
 import re
@@ -78,6 +78,7 @@ class Settings(ShardTest):
 
     def test_site_that_the_bridge_could_not_serve_is_refused(self):
         self.assertRaisesRegex(Problem, "not a shard yet", self.connection, name="")
+        self.assertRaisesRegex(Problem, "not a private address", self.connection, "203.0.113.21")
         pair = LocalProxy("10.0.0.12")
         for address in ("10.0.0.11", "10.0.0.12"):
             self.assertRaisesRegex(Problem, "belongs to a shard", self.connection, address, local=pair)
@@ -112,23 +113,42 @@ class Turn(ShardTest):
         self.assertEqual(self.admit(DENIED, "10.0.0.21", local=LocalProxy("10.0.0.11", is_copy=True)), "")
 
 
-class Recorder(ShardTest):
-    def test_guide_changes_only_the_nickname_and_the_hosts(self):
-        template = 'xmpp-server-hosts = {}\ncontrol-muc {{\n  nickname = "{}"\n}}\npassword = "secret"\n'
-        self.write("first/jibri.conf", template.format('[\n  "localhost"\n]', "jibri-nickname"))
+class Guide(ShardTest):
+    """Each host is a directory, and scripts stand in for the programs."""
+
+    def follow(self, name, directory):
+        """Runs a command of the guide on the host `first`, and returns whether it has succeeded."""
         self.write("bin/sudo", '#!/bin/sh\nexec "$@"\n')
-        self.write("bin/ssh", '#!/bin/sh\nmkdir "$1" && cd "$1" && exec sh -c "$2"\n')
+        self.write("bin/ssh", '#!/bin/sh\nmkdir -p "../$1" && cd "../$1" && exec sh -c "$2"\n')
         self.write("bin/systemctl", '#!/bin/sh\necho "$*" >systemctl\n')
         for script in (self.etc / "bin").iterdir():
             script.chmod(0o755)
+        (self.etc / "first").mkdir(exist_ok=True)
 
         guide = (Path(__file__).parents[4] / "docs/further-hosts.md").read_text()
-        command = re.findall(r"<!-- guide: further recorder -->\n```sh\n(.*?)```", guide, re.DOTALL)[0]
+        command = re.findall(rf"<!-- guide: {name} -->\n```sh\n(.*?)```", guide, re.DOTALL)[0].replace(directory, "")
         environment = {"PATH": f"{self.etc}/bin:{os.environ['PATH']}"}
-        subprocess.run(
-            ["sh", "-c", command.replace("/etc/jitsi/jibri/", "")], cwd=self.etc / "first", env=environment, check=True
-        )
+        return subprocess.call(["sh", "-c", command], cwd=self.etc / "first", env=environment) == 0
+
+    def test_bridge_is_restarted_only_if_it_gets_settings(self):
+        self.write("root@10.0.0.21/jvb.conf", "old\n")
+        self.write("bin/roompin-shard", "#!/bin/sh\nexit 1\n")
+        self.assertFalse(self.follow("bridge", "/etc/jitsi/videobridge/"))
+        self.assertFalse((self.etc / "root@10.0.0.21/systemctl").exists())
+
+        self.write("bin/roompin-shard", "#!/bin/sh\necho new\n")
+        self.assertTrue(self.follow("bridge", "/etc/jitsi/videobridge/"))
+        self.assertEqual(self.read("root@10.0.0.21/jvb.conf"), "old\nnew\n")
+        self.assertEqual(self.read("root@10.0.0.21/systemctl"), "restart jitsi-videobridge2\n")
+
+    def test_recorder_gets_only_another_nickname_and_the_hosts(self):
+        self.write("first/jibri.conf", "")
+        self.assertFalse(self.follow("further recorder", "/etc/jitsi/jibri/"))
+
+        template = 'xmpp-server-hosts = {}\ncontrol-muc {{\n  nickname = "{}"\n}}\npassword = "secret"\n'
+        self.write("first/jibri.conf", template.format('[\n  "localhost"\n]', "jibri-nickname"))
+        self.assertTrue(self.follow("further recorder", "/etc/jitsi/jibri/"))
 
         expected = template.format('["10.0.0.11", "10.0.0.12"]', "recorder-2")
-        self.assertEqual(self.read("first/root@10.0.0.31/jibri.conf"), expected)
-        self.assertEqual(self.read("first/root@10.0.0.31/systemctl"), "restart jibri\n")
+        self.assertEqual(self.read("root@10.0.0.31/jibri.conf"), expected)
+        self.assertEqual(self.read("root@10.0.0.31/systemctl"), "restart jibri\n")
