@@ -41,6 +41,7 @@ local peer_file = key_file:gsub("[^/]*$", "peer.json", 1);
 local peer;
 ---@type AccountState?
 local state;
+local is_unreadable = false;
 local paired_at = now();
 -- The last times at which this host has received the other's state, and has sent its own.
 local received_at, sent_at = -math.huge, -math.huge;
@@ -82,13 +83,22 @@ local function authorization(credentials)
     return has_scheme and credentials or "Basic " .. base64.encode(credentials);
 end
 
----@param other AccountState It is empty if the hosts have the same accounts.
+--- Updates `state`, which is absent while the accounts' directory cannot be read.
+---@param is_last boolean?
+local function scan(is_last)
+    local is_ok, result = pcall(accounts.scan, domain, is_last);
+    if not is_ok and not is_unreadable then module:log("error", "Failed to read the accounts: %s", result); end
+    state, is_unreadable = is_ok and result or nil, not is_ok;
+end
+
+---@param other AccountState It is empty if the other host has nothing that this one lacks.
 local function receive(other)
     only_here, only_there = {}, {};
-    if other.changes then
-        state = accounts.scan(domain);
+    if other.changes then scan(); end
+
+    if other.changes and state then
         accounts.merge(domain, state, other);
-        only_here, only_there = accounts.unconfirmed(state, other), accounts.unconfirmed(other, state);
+        only_here, only_there = accounts.only_on(state, other), accounts.only_on(other, state);
     end
     received_at = now();
 end
@@ -96,10 +106,12 @@ end
 local function poll()
     peer = read_peer();
     if not peer then
-        state, paired_at = nil, now();
+        state, is_unreadable, paired_at = nil, false, now();
         return;
     end
-    state = accounts.scan(domain);
+
+    scan();
+    if not state then return; end
 
     local key = read_keys()[1];
     if not key then
@@ -117,16 +129,17 @@ local function poll()
     end));
 end
 
---- Sends the accounts, unless the request shows that the other host has the same.
+--- Sends the accounts, unless the request shows that the other host has the same, and both have confirmed that.
 ---@param body string
 ---@return table
 local function respond(body)
     local summary, response_key = crypto.open_request(read_keys(), body);
     if not response_key then return { status_code = 403, body = "The key is wrong." }; end
-    if not state then return { status_code = 409, body = "This host shares no accounts." }; end
+    if not peer then return { status_code = 409, body = "This host shares no accounts." }; end
 
     sent_at = now();
-    local text = summary == state.summary and "{}" or json.encode(state);
+    local has_news = state and (summary ~= state.summary or not state.is_confirmed);
+    local text = has_news and json.encode(state) or "{}";
     return { headers = { content_type = "application/octet-stream" }, body = crypto.seal_response(response_key, text) };
 end
 
@@ -169,7 +182,8 @@ local function assess(is_first, failed)
     if #only_here == 0 then return true, nil; end
     return is_first and #only_there > 0, {
         cause = "the other host may have deleted these accounts, so they are not copied: " .. list(only_here),
-        cure = "Delete each account on this host, or register it again. See docs/docker-compose.md#accounts.",
+        cure = "If you are restoring that host, finish that. Otherwise, delete each account on this host, or register "
+            .. "it again. See docs/docker-compose.md#accounts.",
         is_critical = true,
     };
 end
@@ -186,13 +200,18 @@ function pair.start()
         local host = read_peer();
         if not host then return { status_code = 200, body = "null" }; end
 
-        local is_current, finding = assess(host.is_first, state and state.failed or {});
+        local is_current, finding = assess(host.is_first, state and state.failed or { is_unreadable and "all" or nil });
         local findings = finding and json.encode(finding) or "";
 
         -- cjson would encode an empty list as an object.
         local body = ('{"is_current":%s,"findings":[%s]}'):format(tostring(is_current), findings);
         return { headers = { content_type = "application/json" }, body = body };
     end, 101);
+
+    -- After a restart, nothing would show that an account was deleted.
+    module:hook_global("server-stopping", tasks.guarded(function()
+        if peer then scan(true); end
+    end));
 
     -- Prosody activates the other hosts before it runs a timer.
     module:add_timer(0, tasks.guarded(poll));

@@ -212,7 +212,9 @@ impl AdminState {
         self.routing.tunnels.set_names(config.admin.room_names);
         self.room_names.store(config.admin.room_names, Ordering::Relaxed);
         self.expects_shards.store(!config.shards.is_empty(), Ordering::Relaxed);
-        self.settings.store(Arc::new(findings::Settings::new(config, Installation::detect())));
+        let mut settings = findings::Settings::new(config, Installation::detect());
+        settings.has_state_directory = std::env::var_os("STATE_DIRECTORY").is_some();
+        self.settings.store(Arc::new(settings));
         self.metrics.haproxy_names.store(proxy_haproxy::exporter::Settings::new(config).map(Arc::new));
     }
 

@@ -24,7 +24,7 @@ services:
     image: stubs.invalid/web:1
     entrypoint: [/init]
     read_only: true
-    tmpfs: [/tmp]
+    tmpfs: ["/tmp:mode=1777"]
     ports: ["80:8000", "443:8443"]
     volumes: ["${CONFIG}/web:/config", "./web-init:/init", "./meet.conf:/defaults/meet.conf"]
   prosody:

@@ -59,6 +59,8 @@ impl Facts<'_> {
 #[derive(Debug, Default)]
 pub(crate) struct Settings {
     pub(crate) installation: Installation,
+    /// Whether `STATE_DIRECTORY` is set. A container then keeps a copy of its last valid configuration there.
+    pub(crate) has_state_directory: bool,
     pub(crate) jitsi: Option<Jitsi>,
     /// The names of the discovery sources.
     pub(crate) sources: Vec<Arc<str>>,
@@ -107,6 +109,7 @@ impl Settings {
 
         Self {
             installation,
+            has_state_directory: false,
             jitsi: jitsi.cloned(),
             sources: if config.shards.is_empty() { Vec::new() } else { source_names(&config.shards).collect() },
             terminates_tls: config.tls.is_some(),

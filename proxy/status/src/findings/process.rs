@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use common::metrics::Label;
+use proxy_base::installation::Installation;
 use proxy_http::metrics::FrontRefusal;
 use router_core::registry::NameConflict;
 
@@ -95,7 +96,9 @@ pub(super) fn check(facts: &Facts<'_>, found: &mut Vec<Finding>) {
 
 /// Reports the files that the proxy cannot use as they are on disk now.
 fn check_files(facts: &Facts<'_>, found: &mut Vec<Finding>) {
-    let process = &facts.process;
+    let (process, settings) = (&facts.process, &facts.settings);
+    let is_container = settings.installation == Installation::Container;
+
     for (setting, error) in &process.list_errors {
         let cause = format!("{setting} is unusable, so its earlier entries are still in force: {error}");
         let cure = "Correct the file, which then takes effect by itself. Until then, the proxy would not start again.";
@@ -106,8 +109,20 @@ fn check_files(facts: &Facts<'_>, found: &mut Vec<Finding>) {
         && !process.refused_reload.as_ref().is_some_and(|(refusal, _)| refusal.starts_with(error))
         && !process.list_errors.iter().any(|(_, of_list)| error.contains(of_list))
     {
-        let cause = format!("the proxy would not start with its configuration: {error}");
-        found.push(Warning.finding("configuration", cause, Advice::CorrectFile.text(facts.settings.installation)));
+        let cause = if is_container && settings.has_state_directory {
+            format!("the file's changes are not in force, and a restart would not apply them: {error}")
+        } else {
+            format!("the proxy would not start with its configuration: {error}")
+        };
+        found.push(Warning.finding("configuration", cause, Advice::CorrectFile.text(settings.installation)));
+    }
+
+    // `init --compose` names the own shard like this, and its current override file sets the variable.
+    let is_compose = settings.sources.iter().any(|source| source.starts_with("dns:roompin-shard-of-"));
+    if is_container && is_compose && !settings.has_state_directory {
+        let cause = "roompin.yml is from an earlier release, with which two hosts do not share their accounts";
+        let cure = "Repeat 'init' on each host: see docs/docker-compose.md#changes-upgrades-and-removal.";
+        found.push(Warning.finding("configuration", cause, cure));
     }
 }
 

@@ -1,6 +1,6 @@
 //! The modules of a Compose pair exchange their accounts.
 
-use std::{collections::BTreeSet, fs, path::PathBuf, process::Command};
+use std::{collections::BTreeSet, fs, path::PathBuf, process::Command, time::Duration};
 
 use serde_json::{Value, json};
 
@@ -80,7 +80,10 @@ impl Host {
 }
 
 async fn pair(of_first: &[&str], of_second: &[&str]) -> [Host; 2] {
-    let hosts: [Host; 2] = tokio::join!(Host::start("a", of_first), Host::start("b", of_second)).into();
+    connect(tokio::join!(Host::start("a", of_first), Host::start("b", of_second)).into()).await
+}
+
+async fn connect(hosts: [Host; 2]) -> [Host; 2] {
     assert_eq!(hosts[0].report().await, Value::Null, "a single host reports nothing");
 
     for (own, other) in [(0, 1), (1, 0)] {
@@ -179,4 +182,92 @@ async fn only_the_first_host_is_current_while_the_keys_differ() {
 
     fs::write(hosts[1].0.key_file(), "k".repeat(32)).unwrap();
     until_both_have(&hosts, &[]).await;
+}
+
+#[tokio::test]
+#[ignore = "needs Prosody: make test-all"]
+async fn old_files_with_a_new_time_bring_back_no_account_and_no_password() {
+    let hosts = pair(&["ann", "bob"], &[]).await;
+    until_both_have(&hosts, &["ann", "bob"]).await;
+    hosts[0].run("cp -a accounts ../../backup; rm accounts/ann.dat; sed -i s/e91e/0000/ accounts/bob.dat");
+    until_both_have(&hosts, &["bob"]).await;
+
+    hosts[1].run(&format!("cp {}/backup/*.dat accounts", hosts[0].0.process.directory().display()));
+    until("the old file to be deleted", async || !hosts[1].file("ann").exists()).await;
+    for host in &hosts {
+        assert_eq!([host.admits("ann").await, host.admits("bob").await], [false, false]);
+    }
+
+    // A new registration has a new salt.
+    hosts[1].run("sed s/b7e5/1111/ accounts/bob.dat >new; mv new accounts/ann.dat");
+    until_both_have(&hosts, &["ann", "bob"]).await;
+}
+
+#[tokio::test]
+#[ignore = "needs Prosody: make test-all"]
+async fn host_that_began_as_a_copy_gets_its_accounts_back() {
+    let hosts: [Host; 2] = tokio::join!(Host::start("a", &["ann"]), Host::start("b", &["ann"])).into();
+    hosts[1].run(&format!("cp -a {} accounts", hosts[0].file("ann").display()));
+    let hosts = connect(hosts).await;
+
+    let is_confirmed = |host: &Host| {
+        fs::read_to_string(host.directory().join("%40roompin.list")).is_ok_and(|ledger| !ledger.contains("false"))
+    };
+    until("the confirmation", async || hosts.iter().all(is_confirmed)).await;
+    hosts[1].run("rm accounts/*");
+    until_both_have(&hosts, &["ann"]).await;
+}
+
+#[tokio::test]
+#[ignore = "needs Prosody: make test-all"]
+async fn unfinished_restore_deletes_nothing_but_a_deletion_before_a_restart_does() {
+    let mut hosts = pair(&["ann", "bob"], &[]).await;
+    until_both_have(&hosts, &["ann", "bob"]).await;
+
+    hosts[1].run("mv accounts ../../backup; mkdir new; cp -a ../../backup/*.list new; mv new accounts");
+    hosts[0].until_reported(false, "are not copied: ann, bob").await;
+    assert!(hosts[0].admits("ann").await);
+    hosts[1].run("cp -a ../../backup/*.dat accounts");
+    until_both_have(&hosts, &["ann", "bob"]).await;
+
+    hosts[0].run("rm accounts/ann.dat");
+    hosts[0].0.process.terminate().await;
+    hosts[0].restart().await;
+    until_both_have(&hosts, &["bob"]).await;
+}
+
+#[tokio::test]
+#[ignore = "needs Prosody: make test-all"]
+async fn deletion_wins_against_a_later_change_that_does_not_know_of_it() {
+    let mut hosts = pair(&["ann", "bob"], &[]).await;
+    until_both_have(&hosts, &["ann", "bob"]).await;
+
+    hosts[0].0.process.kill();
+    hosts[1].run("rm accounts/ann.dat");
+    hosts[1].0.process.terminate().await;
+    tokio::time::sleep(Duration::from_secs(2)).await;
+    hosts[0].run("sed -i s/b7e5/1111/ accounts/ann.dat");
+
+    for host in &mut hosts {
+        host.restart().await;
+    }
+    until_both_have(&hosts, &["bob"]).await;
+}
+
+#[tokio::test]
+#[ignore = "needs Prosody: make test-all"]
+async fn only_the_second_host_is_current_while_the_first_cannot_read_its_accounts() {
+    let mut hosts = pair(&["ann"], &[]).await;
+    until_both_have(&hosts, &["ann"]).await;
+
+    // Permissions would not stop root.
+    hosts[0].run("mv accounts ../../backup; touch accounts");
+    for host in &mut hosts {
+        host.restart().await;
+    }
+    hosts[0].until_reported(false, "cannot read or write the files of these accounts: all").await;
+    until("the second host", async || hosts[1].report().await == json!({"is_current": true, "findings": []})).await;
+
+    hosts[0].run("rm accounts; mv ../../backup accounts");
+    until_both_have(&hosts, &["ann"]).await;
 }
