@@ -5,7 +5,12 @@ import shlex
 import subprocess
 
 import hosts
-from configurations import CONFIGURATIONS, FORMAT_WITH_THE_SITES_VARIABLE, LONGER_PREFIX, Configuration
+from configurations import (
+    CONFIGURATIONS,
+    FORMAT_WITH_THE_SITES_VARIABLE,
+    LONGER_PREFIX,
+    Configuration,
+)
 from hosts import CLIENT, WEB
 from support import SITE
 

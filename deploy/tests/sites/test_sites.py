@@ -137,8 +137,8 @@ class Buffers:
         for _ in range(count):
             self.assertRegex(self.request("/large", "").recv(4096), b"^HTTP/1.1 200 ")
 
-        files = [str(it.readlink()) for it in Path(f"/proc/{self.nginx.pid}/fd").iterdir()]
-        sockets = [it for it in files if it.startswith("socket:")]
+        files = [str(it.resolve()) for it in Path(f"/proc/{self.nginx.pid}/fd").iterdir()]
+        sockets = [it for it in files if "socket:" in it]
         self.assertEqual(files.count(str(self.etc / "large")), count)
         self.assertLessEqual(len(files), connections.FILES_PER_CONNECTION * len(sockets))
 
