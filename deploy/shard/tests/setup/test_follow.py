@@ -25,6 +25,7 @@ PROSODY = "etc/prosody/conf.avail/meet.test.cfg.lua"
 JICOFO = "etc/jitsi/jicofo/jicofo.conf"
 TERMS = f"{WEB}/static/terms.html"
 LIVE = "etc/letsencrypt/live/meet.test"
+BANS = "etc/roompin/banned.txt"
 VERSIONS = "var/lib/prosody/roompin-versions.json"
 ANN, BOB = (f"{ACCOUNTS}/{name}.dat" for name in ["ann", "bob"])
 
@@ -171,12 +172,12 @@ class Follow(FollowTest):
         self.assertEqual([self.text(BOB), self.text(LOGO)], ["bob", "Jitsi"])
 
     def test_edit_on_the_second_machine_is_saved_and_reported(self):
-        self.write("second", ANN, "changed here")
+        self.write("second", JICOFO, "changed here")
         self.write("second", f"{WEB}/recordings/lecture.mp4", "video")
 
-        self.assertRegex(self.sync(), "differ from the first machine's: .*lecture.mp4.*have been replaced: .*ann.dat")
+        self.assertRegex(self.sync(), "differ from the first machine's: .*lecture.mp4.*have been replaced: .*jicofo.conf")
         self.assertEqual(self.text(f"{WEB}/recordings/lecture.mp4"), "video")
-        self.assertNotEqual(self.text(ANN), "changed here")
+        self.assertNotEqual(self.text(JICOFO), "changed here")
 
         (saved,) = self.root.glob("var/backups/roompin-edits-*")
         self.assertEqual([it.text for it in archive.unpack(saved.read_bytes()).values()], ["changed here"])
@@ -295,7 +296,7 @@ class Follow(FollowTest):
         for name in [key, other, *own]:
             self.write("first", name, "first")
         lines = f'short_lived_token = {{ key_path = "/{key}" }}\nasap_key_path = "/{other}"\n'
-        lines += f'ssl = {{ key = "/{own[0]}" }}\nlog = {{ info = "/{own[1]}" }}\n'
+        lines += f'ssl = {{ key = "/{own[0]}" }}\nhttps_certificate = "/{own[0]}"\nlog = {{ info = "/{own[1]}" }}\n'
         self.edit("first", PROSODY, "plugin_paths", f"{lines}plugin_paths")
 
         self.assertRegex(self.sync(), r"are not copied: \S*var/keys/own.key. .*Copy them yourself")
@@ -360,6 +361,7 @@ class Mistake(FollowTest):
             (JICOFO, {"meeting_check": {"result": "failed", "fault": "Jicofo is silent"}}, "Jicofo is silent"),
             (CONFIG_JS, {"meeting_check": {"result": "pending"}}, "no result"),
             (PROSODY, {"state": "down", "why": "it admits everybody"}, "admits everybody"),
+            (PROSODY, {"module": "not_installed"}, "shard module"),
         ]:
             good = (self.use("first") / name).read_text()
             self.write("first", name, f"{good}mistake {{")
@@ -380,12 +382,14 @@ class Mistake(FollowTest):
         self.assertEqual((self.sync(), self.text(LOGO)), ("", "Hill School"))
 
     def test_accounts_passwords_and_certificates_do_not_wait(self):
-        self.write("first", "etc/nginx/users", "ann")
+        for name in ["etc/nginx/users", BANS]:
+            self.write("first", name, "ann")
         self.edit("first", SITE, "proxy_http_version", "auth_basic_user_file users; proxy_http_version")
         self.sync()
 
         self.unloaded = ["jicofo", "nginx"]
         changes = {BOB: "bob", "etc/nginx/users": "bob", "etc/jitsi/meet/meet.test.crt": "renewed", JICOFO: "{"}
+        changes[BANS] = "lecture"
         for name, text in changes.items():
             self.write("first", name, text)
         self.assertIn("restart jicofo", self.sync())
@@ -484,6 +488,49 @@ class Restore(FollowTest):
             self.keep(name)
             self.assertEqual(self.machines_with_new_rooms(), ["first", "second"])
             self.assertEqual([self.text(ANN), self.text(BOB)], [None, "bob"] if name == "shard-1" else ["ann", None])
+
+    def test_password_that_is_changed_on_the_second_machine_does_not_return(self):
+        self.write("second", BOB, "new password")
+        self.assertEqual((self.machines_with_new_rooms(), self.text(BOB)), (["first"], "new password"))
+
+        self.write("first", BOB, "another hash of it")
+        self.assertEqual(self.machines_with_new_rooms(), ["first", "second"])
+
+    def test_account_that_is_deleted_during_the_choice_does_not_return(self):
+        self.restore("first")
+        self.sync()
+        (self.root / BOB).unlink()
+        self.keep("shard-2")
+        self.assertIn("only there", self.sync())
+        self.assertIsNone(self.text(BOB))
+
+    def test_restored_machine_with_an_earlier_key_gets_no_rooms(self):
+        self.use("first")
+        self.run_command("setup", "--alone")
+        self.invite_and_join()
+        self.restore("first")
+        self.services["second"] = service.Service()
+        self.sync()
+        self.assertEqual(self.machines_with_new_rooms(), ["second"])
+
+    def test_conflict_stays_if_the_second_machine_cannot_offer_its_files(self):
+        self.write("second", ANN, "ann")
+        self.services["second"] = service.Service()
+        with patch.object(service, "describe_site", side_effect=OSError):
+            self.assertFalse(self.update("second")["is_current"])
+
+    def test_choice_writes_nothing_outside_the_site(self):
+        self.restore("first")
+        self.write("second", "etc/cron.d/job", "job")
+        self.edit("second", SITE, "proxy_http_version", "auth_basic_user_file /etc/cron.d/job; proxy_http_version")
+        self.sync()
+        self.assertIn("cron.d/job", self.keep("shard-2", status=1))
+        self.assertIsNone(self.text("etc/cron.d/job"))
+
+    def test_invalid_report_is_ignored(self):
+        for text in ["[]", '{"version": "x@y"}', '{"version": 1}']:
+            self.write("second", "published/status", text)
+            self.publish()
 
     def test_deletion_of_all_accounts_waits_for_a_choice(self):
         self.write("first", ANN, "ann")

@@ -19,7 +19,7 @@ MODULE_DIRECTORIES = (
     Path("/var/lib/prosody/custom_plugins"),
 )
 # The options that name files of which each machine has its own.
-_OWN_FILES = ("key", "certificate", "cafile", "database", "pidfile", "roompin_key_file")
+_OWN_FILES = ("key", "certificate", "https_certificate", "cafile", "database", "pidfile", "roompin_key_file")
 _LOG = re.compile(r"\blog\b|\.err$")
 
 

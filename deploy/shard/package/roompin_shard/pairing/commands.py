@@ -71,7 +71,7 @@ def invite(state: State, address: str, output: Path, mode: Mode) -> None:
 
 
 def describe_site(
-    shard: Shard, state: State, local: LocalProxy, *, dry_run: bool = False, is_choice: bool = False
+    shard: Shard, state: State, local: LocalProxy, *, dry_run: bool = False, choice: str = ""
 ) -> tuple[Invitation, Entries]:
     """Returns what the other machine needs, and records it as a version of the site."""
     # A package's file that has once differed is still sent, so that its restoration arrives too.
@@ -80,7 +80,7 @@ def describe_site(
     invitation.require_finished_upgrades()
 
     known = History.load()
-    known.record(entries, is_choice=is_choice)
+    known.record(entries, choice)
     if not dry_run:
         known.save()
     return Invitation.of(shard, local, known.versions, entries), entries

@@ -62,17 +62,17 @@ def follow(state: State, offer: Invitation, received: Entries, rejection: Reject
         yield Finding(f"it does not follow the first machine, {doubt}: {_names(changes)}", choose, is_critical=True)
         return
 
-    # An account that was added or deleted here stays so until the operator decides.
+    # An account that has changed only here stays so until the operator chooses the first machine's.
     accounts = [it for it in changes if site_files.is_account(it.path)]
     settings = [it for it in changes if it not in accounts]
-    deleted = [it for it in accounts if not it.before and str(it.path) in state.received]
-    if disputed := [] if is_overridden else deleted + own_only(shard, state, accounts):
-        yield Finding(f"accounts were added or deleted only there: {_names(disputed)}", choose, is_critical=True)
+    is_decided = is_overridden and offer.versions[-1].endswith(f"@{offer.sender_name}")
+    if disputed := [it for it in accounts if not is_decided and _has_changed_here(state, it)]:
+        yield Finding(f"accounts were changed only there: {_names(disputed)}", choose, is_critical=True)
 
     own = own_only(shard, state, settings)
     yield from _differences(own, "Make the same change on the first machine, or undo it on the second.")
 
-    foreign = [it for it in settings if it not in own and not _may_write(shard, state, it.path)]
+    foreign = [it for it in settings if it not in own and not may_write(shard, state, it.path)]
     yield from _differences(foreign, f"To copy a file outside the site's directories, {REPEAT}.")
 
     # A configuration that has to wait must not hold up the accounts.
@@ -133,12 +133,22 @@ def _doubt(state: State, offer: Invitation, changes: list[Change]) -> str:
     return ""
 
 
+def _has_changed_here(state: State, account: Change) -> bool:
+    received = state.received.get(str(account.path))
+    if not account.before or not received:
+        return bool(received) or not account.after
+
+    # Jitsi's packages may register the services' accounts again, which changes only their hashes.
+    is_service = account.path.match("auth%2e*/accounts/*")
+    return not is_service and history.digest(account.after) == received != history.digest(account.before)
+
+
 def _log(changes: list[Change]) -> None:
     for change in changes:
         print(report.summary(change))
 
 
-def _may_write(shard: Shard, state: State, path: Path) -> bool:
+def may_write(shard: Shard, state: State, path: Path) -> bool:
     """The operator's `join` may have added other files to the site."""
     return site_files.is_in_site(shard, path) or str(path) in state.received
 

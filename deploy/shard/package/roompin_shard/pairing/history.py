@@ -1,8 +1,8 @@
 """The versions that the first machine's site has had.
 
 The second machine accepts only a successor of its own version. The file lies beside the accounts, so that an old backup
-or an empty disk takes it back together with them. A version ends with the time of the last `keep`. The second
-also accepts any version with a later time.
+or an empty disk takes it back together with them. A version ends with the time and the shard of the last
+`keep`. The second also accepts any version with a later time.
 """
 
 import hashlib
@@ -36,13 +36,13 @@ class History:
             return History(stored["versions"], stored["content"])
         return History()
 
-    def record(self, entries: Entries, *, is_choice: bool) -> None:
-        """Adds a version if the files have changed, or if the operator has chosen them."""
+    def record(self, entries: Entries, choice: str) -> None:
+        """Adds a version if the files have changed, or if the operator has chosen those of a shard."""
         content = _hash(str(sorted((str(path), _hash(_describe(entry))) for path, entry in entries.items())))
-        if content != self.content or is_choice:
+        if content != self.content or choice:
             last = "".join(self.versions[-1:])
-            chosen_at = time.time_ns() if is_choice else _chosen_at(last)
-            self.versions = [*self.versions[-MAX_VERSIONS:], f"{_hash(last + content)}@{chosen_at}"]
+            suffix = f"{time.time_ns()}@{choice}" if choice else last.partition("@")[2]
+            self.versions = [*self.versions[-MAX_VERSIONS:], f"{_hash(last + content)}@{suffix}"]
             self.content = content
 
     def save(self) -> None:
@@ -51,7 +51,7 @@ class History:
 
 
 def is_overridden(version: str, versions: list[str]) -> bool:
-    """Returns whether the operator has chosen the first machine's files since the second received `version`."""
+    """Returns whether the operator has run `keep` since the second received `version`."""
     return _chosen_at("".join(versions[-1:])) > _chosen_at(version)
 
 
@@ -61,7 +61,8 @@ def is_lost(version: str, versions: list[str]) -> bool:
 
 
 def _chosen_at(version: str) -> int:
-    return int(version.partition("@")[2] or 0)
+    match = re.search(r"@([0-9]{1,20})@", version)
+    return int(match[1]) if match else 0
 
 
 def digests(entries: Entries) -> dict[str, str]:

@@ -25,7 +25,7 @@ from ..state import State
 from . import history, site_files, trial
 from .archive import Entries
 from .commands import backup, describe_site, install, refuse, replacements
-from .follow import REPEAT, Finding, Rejection, follow, pending_work
+from .follow import REPEAT, Finding, Rejection, follow, may_write, pending_work
 from .invitation import Invitation
 
 PUBLISHED = Path("/run/roompin-shard")
@@ -36,7 +36,11 @@ RETRY_INTERVAL = 3
 # Without news from the first machine for this long, the second may have outdated accounts.
 MAX_SILENCE = 60
 
-_WITHOUT_KEY = Finding("it lacks the key with which to follow the first machine", f"Once, {REPEAT}.", True)
+_WITHOUT_KEY = Finding(
+    "it lacks the key with which to follow the first machine",
+    f"To discard its accounts, {REPEAT}. To keep them, see docs/second-server.md#losing-a-machine.",
+    is_critical=True,
+)
 _UNREACHABLE = Finding(
     "it gets nothing from the first machine, so its accounts may be outdated",
     "Check that machine, its firewall and its service roompin-follow. If it is lost for good, see "
@@ -71,10 +75,13 @@ def keep(stored: State, name: str, mode: Mode) -> None:
         offer, received = opened
         refuse([*offer.obstacles(Shard(Options())), *site_files.misplaced(shard, received)])
         copies = replacements(shard, stored, site_files.with_own_certificate(shard, received))
+        foreign = [it.path for it in copies if it.after and not may_write(shard, stored, it.path)]
+        refuse([f"{path} is outside the site's directories. Copy it from {name} yourself." for path in foreign])
+
         stored.options.load_balancers = offer.options().load_balancers
         outcome = Outcome(copies, [], {}) if mode.dry_run else install(stored, backup(copies) + copies, mode)
 
-    describe_site(Shard(stored.options), stored, local, dry_run=mode.dry_run, is_choice=True)
+    describe_site(Shard(stored.options), stored, local, dry_run=mode.dry_run, choice=name)
     outcome.notes.append(f"Both machines get the accounts and settings of {name}. Replaced files go to /var/backups.")
     commands.finish(outcome, mode)
 
@@ -83,6 +90,13 @@ def _fetch(shard: Shard, name: str, entity_tag: str = "") -> network.Response:
     """Requests a file that the other machine publishes."""
     port = ProxyConfig(shard).ports.shard
     return network.get(shard.options.peer, port, shard.options.domain, f"/roompin-shard/{name}", entity_tag)
+
+
+def _reported(shard: Shard, name: str) -> object:
+    """Returns a field of the other machine's report, or None."""
+    with suppress(KeyError, TypeError, ValueError):
+        return json.loads(_fetch(shard, "status").body)[name]
+    return None
 
 
 def _decrypt(token: bytes, key: str) -> tuple[Invitation, Entries] | None:
@@ -97,8 +111,7 @@ class Service:
     published: Invitation | None = None
     # The entity tag and the content of the file that was fetched last.
     fetched: tuple[str, bytes] = ("", b"")
-    # The second machine's version, and whether the first has lost it. Only the second gets new rooms then.
-    version: str = ""
+    # Whether the first machine has lost the second's version. Only the second gets new rooms then.
     is_lost: bool = False
     followed_at: float = -math.inf
     rejection: Rejection = field(default_factory=Rejection)
@@ -121,7 +134,7 @@ class Service:
 
         is_equal = self._has_followed() and not any(finding.is_critical for finding in findings)
         is_current = (self.is_lost or is_equal) if local.is_copy else not self.is_lost
-        status = {"is_current": is_current, "version": self.version, "findings": [asdict(it) for it in findings]}
+        status = {"is_current": is_current, "version": state.load().version, "findings": list(map(asdict, findings))}
         status |= {"is_alone": not local.peer, "lost_edits": lost_edits.find()}
         files.write(PUBLISHED / "status", File(json.dumps(status)))
         return is_current
@@ -131,13 +144,12 @@ class Service:
 
     def _lead(self, shard: Shard, stored: State, local: LocalProxy) -> list[Finding]:
         if not stored.pair_key or not local.peer:
-            self.version, self.is_lost = "", False
+            self.is_lost = False
             self._withdraw()
             return []
 
-        with suppress(ValueError):
-            self.version = json.loads(_fetch(shard, "status").body).get("version", "")
-        self.is_lost = history.is_lost(self.version, history.History.load().versions)
+        if isinstance(version := _reported(shard, "version"), str):
+            self.is_lost = history.is_lost(version, history.History.load().versions)
 
         offer, entries = describe_site(shard, stored, local)
         differences = offer.differences + trial.obstacles(shard, stored, entries)
@@ -160,20 +172,23 @@ class Service:
         if response.status == 200 and "ETag" in response.headers:
             self.fetched = (response.headers["ETag"], response.body)
         elif response.status != 304 and stored.pair_key:
+            self._withdraw()
             # A restart or an upgrade of the first machine is no problem yet.
             return self.findings if self._has_followed() else [_UNREACHABLE]
 
         if not (opened := _decrypt(self.fetched[1], stored.pair_key)):
-            self.version, self.is_lost = "", False
+            self._withdraw()
+            self.is_lost = _reported(shard, "is_current") is False
             return [_WITHOUT_KEY]
 
         findings = list(follow(stored, *opened, self.rejection))
         stored = state.load()
-        self.followed_at, self.version = time.monotonic(), stored.version
         self.is_lost = history.is_lost(stored.version, opened[0].versions)
 
         if any(finding.is_critical for finding in findings):
             self._publish(stored.pair_key, *describe_site(Shard(stored.options), stored, local, dry_run=True))
         else:
             self._withdraw()
+
+        self.followed_at = time.monotonic()
         return findings + list(pending_work(stored.changed_at))

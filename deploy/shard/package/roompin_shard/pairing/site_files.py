@@ -59,7 +59,8 @@ def _password_files(shard: Shard) -> list[Path]:
 
 def credentials(shard: Shard) -> set[Path]:
     """Returns the files that, like the accounts, must not wait for the settings."""
-    return {*certificate_paths(shard), *_password_files(shard)}
+    ban_lists = [path for path in shard.etc.glob("roompin/*") if path.suffix not in (".yaml", ".key")]
+    return {*certificate_paths(shard), *_password_files(shard), *ban_lists}
 
 
 def _read_all(paths: list[Path]) -> Entries:

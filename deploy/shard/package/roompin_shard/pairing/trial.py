@@ -59,4 +59,6 @@ def _fault(name: str) -> str:
     check = shard.get("meeting_check") or {"result": "passed"}
     if check["result"] != "passed":
         return str(check.get("fault", "the meeting check has no result"))
+    if (module := shard.get("module")) not in (None, "connected"):
+        return f"the state of its shard module is {module}"
     return str(shard["why"]) if shard["state"] == "down" else ""

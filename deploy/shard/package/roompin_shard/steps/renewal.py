@@ -52,8 +52,11 @@ def plan(shard: Shard) -> None:
 
 def is_effective(shard: Shard) -> bool:
     """Returns whether a renewal writes to the directory from which nginx reads the certificate."""
-    texts = [renewal.text for renewal in find(shard) if renewal.is_for_domain]
-    return any(f"{shard.certificate_of(shard.servers[0])[0].resolve().parent}" in text for text in texts)
+    if not (text := "\n".join(renewal.text for renewal in find(shard) if renewal.is_for_domain)):
+        return False
+
+    directory = shard.certificate_of(shard.servers[0])[0].resolve().parent
+    return bool(re.search(rf"{re.escape(str(directory))}(?![\w.-])", text))
 
 
 def report_missing(shard: Shard) -> None:
@@ -79,7 +82,7 @@ def _of_certbot(shard: Shard) -> Iterator[Renewal]:
             uses_dns="dns" in method + settings.get("pref_challs", ""),
             needs_port=method == "standalone" and settings.get("http01_port", "80") == "80",
             stop_command=f"mv {path} {path}.disabled",
-            text="".join(files.read_text(it) for it in [path, *hooks] if os.path.isfile(it)),
+            text="\n".join(files.read_text(it) for it in [path, *hooks] if os.path.isfile(it)),
         )
 
 
