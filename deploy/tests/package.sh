@@ -158,6 +158,8 @@ roompin-alarm on on-call+jitsi@example.org | grep 'Delete /etc/cron.d/roompin-ma
 one_mail '^Subject: .*: healthy' '2 of 2 shards ready'
 dpkg --install "$new"
 systemctl is-active roompin-alarm.timer
+# Only the test starts checks for now.
+systemctl stop roompin-alarm.timer
 
 for _ in 1 2; do
   systemctl stop roompin-proxy
@@ -173,6 +175,8 @@ until_verdict warning
 check
 rmdir /tmp/mail
 fails check
+journalctl --sync
+journalctl --unit roompin-alarm --output cat | grep 'sendmail has refused'
 mkdir /tmp/mail
 check
 one_mail '^Subject: .*: warning' '^WARNING *shard-1'
@@ -180,9 +184,13 @@ check
 check
 no_mail
 
+step 'the timer repeats the check, and a stopped proxy is reported'
 systemctl stop roompin-proxy
-check
-check
+printf '[Timer]\nOnActiveSec=1s\nOnUnitActiveSec=1s\n' |
+  install -D -m 644 /dev/stdin /run/systemd/system/roompin-alarm.timer.d/fast.conf
+systemctl daemon-reload
+systemctl start roompin-alarm.timer
+timeout 60 sh -c 'until grep -rq "service is stopped" /tmp/mail; do sleep 1; done'
 one_mail '^Subject: .*: no status' 'The service is stopped'
 systemctl start roompin-proxy
 
