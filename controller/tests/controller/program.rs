@@ -230,7 +230,9 @@ async fn two_replicas_scale_shards_up_and_down_across_failover() {
     second.process.terminate().await;
     for line in first.process.log().lines().chain(second.process.log().lines()) {
         let line: serde_json::Value = serde_json::from_str(line).unwrap();
-        assert!(line["level"] != "ERROR" && line["level"] != "WARN", "{line}");
+        // The recorders have no stub, which the controller reports if the test lasts three minutes.
+        let is_expected = line["reason"] == "RecordersUnreachable";
+        assert!(is_expected || line["level"] != "ERROR" && line["level"] != "WARN", "{line}");
     }
     drop(streams);
 }
