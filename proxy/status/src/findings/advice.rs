@@ -25,6 +25,9 @@ pub enum Advice {
     RestoreEdits,
 }
 
+/// The start of the name under which `init --compose` lists the own shard.
+pub(super) const COMPOSE_SOURCE: &str = "dns:roompin-shard-of-";
+
 impl Advice {
     pub fn text(self, installation: Installation) -> &'static str {
         match (self, installation) {

@@ -10,7 +10,9 @@ use router_core::registry::NameConflict;
 use super::{
     Advice, CertificateRow, Facts, Finding, ProcessFacts,
     Severity::{Critical, Info, Warning},
-    SeverityExt, count,
+    SeverityExt,
+    advice::COMPOSE_SOURCE,
+    count,
     gaps::Gap,
     joins, list,
 };
@@ -117,8 +119,8 @@ fn check_files(facts: &Facts<'_>, found: &mut Vec<Finding>) {
         found.push(Warning.finding("configuration", cause, Advice::CorrectFile.text(settings.installation)));
     }
 
-    // `init --compose` names the own shard like this, and its current override file sets the variable.
-    let is_compose = settings.sources.iter().any(|source| source.starts_with("dns:roompin-shard-of-"));
+    // The current override file of `init --compose` sets the variable.
+    let is_compose = settings.sources.iter().any(|source| source.starts_with(COMPOSE_SOURCE));
     if is_container && is_compose && !settings.has_state_directory {
         let cause = "roompin.yml is from an earlier release, with which two hosts do not share their accounts";
         let cure = "Repeat 'init' on each host: see docs/docker-compose.md#changes-upgrades-and-removal.";

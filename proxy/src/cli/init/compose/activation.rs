@@ -11,9 +11,7 @@ const OVERRIDE_FILES: [&str; 4] =
 /// reads without options lack one of Jitsi's `services`, because `.env` then belongs to another application.
 pub(super) fn lines(env: &str, services: [&str; 2], read: impl Fn(&str) -> Option<String>) -> Option<String> {
     let lists: Vec<_> = env.lines().filter_map(file_list).collect();
-    // The optional files in the directory `roompin` follow the override.
-    let last = lists.iter().rfind(|list| list.contains(OVERRIDE) || !list.contains(":roompin/"));
-    if last.is_some_and(|list| list.contains(OVERRIDE)) {
+    if lists.last().is_some_and(|list| list.contains(OVERRIDE)) {
         return Some(String::new());
     }
 

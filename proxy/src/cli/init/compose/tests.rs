@@ -137,7 +137,6 @@ fn override_follows_the_files_that_compose_reads_if_they_define_jitsi() {
         ("export COMPOSE_FILE = a.yml\r\n", &named, extended),
         ("COMPOSE_FILE='/srv/jitsi/a.yml'\nCOMPOSE_FILE=${COMPOSE_FILE}:b.yml", &beside, extended),
         ("COMPOSE_FILE=a.yml:roompin.yml", &usual, Some("")),
-        ("COMPOSE_FILE=a.yml:roompin.yml\nCOMPOSE_FILE=${COMPOSE_FILE}:roompin/turn.yml", &named, Some("")),
         ("TZ=UTC", &named, None),
         ("TZ=UTC", &beside, None),
         ("COMPOSE_FILE=docker-compose.yml # Not a.yml", &beside, None),
