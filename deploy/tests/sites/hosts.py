@@ -108,10 +108,10 @@ class Host(MachineTest):
         for path, file in ({it.path: it.after for it in shard.workspace.changes()} | shard.generated_files()).items():
             self.write(path, file.text.replace("/var/log/nginx", str(self.etc)))
 
-    def set_up_compose(self):
+    def set_up_compose(self, lets_encrypt=""):
         """Writes the entry point's two files, as nginx/roompin-http.conf and nginx/roompin-site.conf."""
         self.run_script(f"""
-            relays_challenges='' redirects=''
+            relays_challenges={lets_encrypt} redirects={lets_encrypt} ROOMPIN_HTTP_PORT=80
             http_configuration >nginx/roompin-http.conf
             site_configuration >nginx/roompin-site.conf
             sed -i s/roompin-of-test/{PROXY_CONTAINER}/ nginx/roompin-*.conf""")

@@ -256,6 +256,15 @@ class ClosedConnection(hosts.Host):
 class ComposePair(ComposeHost):
     peer = PEER
 
+    def test_other_hosts_requests_are_not_redirected_to_https(self):
+        self.web_server.close()
+        self.set_up_compose(lets_encrypt="1")
+        self.start_nginx()
+        self.start_proxy()
+
+        self.wait_for(301, self.url)
+        self.assertEqual(status(f"http://{WEB}:8480/", PEER), 200)
+
     def test_other_host_is_told_to_close_a_connection_and_two_stopped_proxies_give_502(self):
         self.wait_for(502, self.url)
         self.start_proxy("front: { trusted_proxies: [172.16.0.0/12] }")
