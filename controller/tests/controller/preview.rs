@@ -154,6 +154,7 @@ async fn compare(changes: &[(Value, &str)]) {
     let mut secret = json!({"apiVersion": "v1", "kind": "Secret", "metadata": {"name": "jwt"}});
     let first = (json!({"key": "hunter1"}), "is new.\n\njitsi-sample-0: added\njitsi-sample-1: added\n");
 
+    let mut mismatches = Vec::new();
     for (change, expected) in [&first].into_iter().chain(changes) {
         for (field, value) in change.as_object().unwrap() {
             match field.as_str() {
@@ -166,7 +167,8 @@ async fn compare(changes: &[(Value, &str)]) {
         let before = Snapshot::take(&kit).await;
         let text = preview(&client, &[secret.clone(), jitsi(&spec)]).await;
         println!("{change}\n{text}");
-        assert!(text.contains(expected) && !text.contains("hunter"), "{change}: no {expected:?} in\n{text}");
+        assert!(!text.contains("hunter"), "the preview shows a secret");
+        mismatches.extend((!text.contains(expected)).then(|| format!("{change}: no {expected:?}")));
         assert_eq!(kit.writes_by("preview"), Vec::<String>::new());
 
         kit.api().apply(JITSI, "kubectl", &jitsi(&spec)).await.ok();
@@ -174,9 +176,11 @@ async fn compare(changes: &[(Value, &str)]) {
         let (peak, names) = follow_rollout(&kit).await;
 
         let facts = before.facts_until(&Snapshot::take(&kit).await, peak.max(before.shards.len()));
-        assert_eq!(predictions(&text), facts, "{change}\n{text}");
+        let predicted = predictions(&text);
+        mismatches.extend((predicted != facts).then(|| format!("{change}: {predicted:?} instead of {facts:?}")));
         assert!(text.lines().filter_map(|line| line.strip_suffix(": added")).all(|name| names.contains(name)));
     }
+    assert!(mismatches.is_empty(), "{mismatches:#?}");
 }
 
 #[tokio::test(start_paused = true)]
