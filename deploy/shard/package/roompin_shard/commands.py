@@ -152,7 +152,8 @@ def _commit_setup(changes: list[Change], state: State, key: Path, activate: Call
 
     commit_with_state(state, changes, validate)
     if state.options.local:
-        system.run("systemctl", "start", "--no-block", "roompin-follow")
+        # The service itself gets here too, and must not cancel a stop that waits for it.
+        system.run("systemctl", "start", "--no-block", "--job-mode=fail", "roompin-follow")
 
 
 def commit_with_state(state: State, changes: list[Change], validate: Callable[[], None]) -> None:
