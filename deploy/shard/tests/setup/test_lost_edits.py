@@ -30,7 +30,7 @@ class LostEdits(PairTest):
         return [path.removeprefix(f"{self.root}/") for path in status["lost_edits"]]
 
     def test_new_nginx_conf_is_reported_until_the_next_setup(self):
-        self.assertIn(("systemctl", "start", "--no-block", "roompin-follow"), self.commands)
+        self.assertIn(("systemctl", "start", "--no-block", "--job-mode=fail", "roompin-follow"), self.commands)
         self.assertEqual(self.reported(), [])
 
         (self.root / MAIN).write_text(self.packaged)
