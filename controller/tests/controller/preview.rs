@@ -145,7 +145,8 @@ async fn follow_rollout(kit: &TestController) -> (usize, BTreeSet<String>) {
 /// Applies each change to a Jitsi with conferences on all shards, and compares the result with the preview. A change
 /// replaces fields of the spec, or the key in the Secret `jwt`. The preview must also contain the given text.
 async fn compare(changes: &[(Value, &str)]) {
-    let kit = start(ControlPlane::shared(), 3).await;
+    // Each bridge needs a node, also while it replaces another.
+    let kit = start(ControlPlane::shared(), 6).await;
     // Like `kubectl exec`, this user has the controller's permissions.
     let client = kit.cluster.client_as("preview").await;
     (0..8).for_each(|ordinal| kit.set_conferences(&format!("jitsi-sample-{ordinal}"), 1 + (ordinal + 2) % 3));
