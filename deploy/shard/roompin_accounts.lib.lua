@@ -211,6 +211,8 @@ function accounts.scan(domain, is_last)
     };
     local has_changed = not is_new and not ledger.scanned_at;
     local listed = {};
+    -- Before the first account, there is no directory for a ledger.
+    local scanned_at = ledger.scanned_at or cached.state and cached.state.is_new and cached.state.scanned_at or nil;
 
     for name in datamanager.users(domain, STORE) do
         local credentials = datamanager.load(name, domain, STORE);
@@ -221,7 +223,7 @@ function accounts.scan(domain, is_last)
         if modified and type(credentials) == "table" then
             state.credentials[name] = credentials;
             if not previous or previous.digest ~= digest_of(credentials) then
-                state.changes[name] = change_of_file(credentials, modified, previous, ledger.scanned_at);
+                state.changes[name] = change_of_file(credentials, modified, previous, scanned_at);
                 has_changed = true;
             end
         elseif modified then

@@ -13,6 +13,9 @@ const TOO_EARLY: u16 = 425;
 pub struct Pairing {
     /// Whether the machine is known to have the site's current accounts.
     pub is_current: bool,
+    /// Whether the machine has lost changes that the other one has, as after a restore.
+    #[serde(default)]
+    pub is_restored: bool,
     pub findings: Vec<PairingFinding>,
     /// Whether the site has only this machine.
     #[serde(default)]
@@ -45,6 +48,6 @@ impl Pairing {
         let cause = "the service that keeps the two machines equal is not running".into();
         let cure = "Run 'sudo systemctl start roompin-follow' there, and check its log.".into();
         let findings = vec![PairingFinding { cause, cure, is_critical: false }];
-        Self { is_current: false, findings, is_alone: false, lost_edits: Vec::new() }
+        Self { is_current: false, is_restored: false, findings, is_alone: false, lost_edits: Vec::new() }
     }
 }

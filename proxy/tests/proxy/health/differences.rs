@@ -116,6 +116,22 @@ async fn machine_without_the_current_accounts_gets_new_rooms_only_if_no_other_do
     assert_eq!(shards_of_new_rooms(&proxy, "alone").await, ["b".to_owned()].into());
 }
 
+#[tokio::test]
+#[ignore = "needs Prosody and nginx: make test-all"]
+async fn restored_machine_loses_its_rooms_without_a_call_but_remains_the_last_resort() {
+    let mut shards = start().await;
+    let proxy = shards.proxy("", true).await;
+    until_status(&proxy, 0, "Healthy").await;
+    assert_eq!(shards_of_new_rooms(&proxy, "pinned").await.len(), 2);
+
+    report(&shards.0, r#"{"is_current": false, "is_restored": true, "findings": []}"#);
+    let is_only_on = async |name: &str| shards_of_new_rooms(&proxy, "pinned").await == [name.to_owned()].into();
+    until("the rooms to leave", async || is_only_on("b").await).await;
+
+    shards.1.nginx.kill();
+    until("the rooms to return", async || is_only_on("a").await).await;
+}
+
 /// A firewall keeps only the second machine from reaching the first.
 #[tokio::test]
 #[ignore = "needs Prosody and nginx: make test-all"]

@@ -135,7 +135,8 @@ class Service:
         is_equal = self._has_followed() and not any(finding.is_critical for finding in findings)
         is_current = (self.is_lost or is_equal) if local.is_copy else not self.is_lost
         status = {"is_current": is_current, "version": state.load().version, "findings": list(map(asdict, findings))}
-        status |= {"is_alone": not local.peer, "lost_edits": lost_edits.find()}
+        status |= {"is_restored": self.is_lost and not local.is_copy, "is_alone": not local.peer}
+        status |= {"lost_edits": lost_edits.find()}
         files.write(PUBLISHED / "status", File(json.dumps(status)))
         return is_current
 

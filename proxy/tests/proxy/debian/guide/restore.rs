@@ -129,13 +129,20 @@ async fn either_machine_returns_from_an_old_backup() {
         let log = async || second.run("journalctl --unit roompin-follow").await;
         poll_until("the changes", log, |log| log.contains("ann.dat") && log.contains("roompin.yaml")).await;
 
+        assert!(log_in("pinned", "ann").contains("shard-1 failure"));
+
         let restored = restore(&first).await;
         for machine in both {
             until_status(machine, "shard-1 draining").await;
         }
         assert!(restored.elapsed() < MAX_CATCH_UP_TIME);
-        eprintln!("the restored first machine was drained after {:?}", restored.elapsed());
         assert_eq!(log_in("restored", "ann"), ["shard-2 failure".into()].into());
+
+        let attempts =
+            async || shell(&format!("for room in $(seq 20); do {LOG_IN} {SECOND_ADDRESS} pinned$room ann; done"));
+        poll_until("the idle rooms to move", attempts, |results| !results.contains("shard-1")).await;
+        eprintln!("no room was on the restored first machine after {:?}", restored.elapsed());
+        assert_eq!(log_in("pinned", "ann"), ["shard-2 failure".into()].into());
 
         let conference = Conference::with_participants(BASE, "restore", 2, 1).await;
         conference.together().await;

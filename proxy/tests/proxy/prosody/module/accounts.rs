@@ -129,6 +129,17 @@ async fn account_is_added_changed_and_deleted_on_either_host() {
 
 #[tokio::test]
 #[ignore = "needs Prosody: make test-all"]
+async fn first_accounts_can_be_added_on_both_hosts_at_once() {
+    let hosts = pair(&[], &[]).await;
+    until_both_have(&hosts, &[]).await;
+
+    hosts[0].register("ann");
+    hosts[1].register("bob");
+    until_both_have(&hosts, &["ann", "bob"]).await;
+}
+
+#[tokio::test]
+#[ignore = "needs Prosody: make test-all"]
 async fn restored_or_emptied_host_receives_the_later_changes_and_undoes_none() {
     let mut hosts = pair(&["ann", "bob"], &[]).await;
     until_both_have(&hosts, &["ann", "bob"]).await;
