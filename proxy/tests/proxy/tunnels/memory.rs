@@ -48,6 +48,12 @@ async fn assert_echo(stream: &mut Box<dyn TunnelTransport>, size: usize) {
     assert_eq!(echo, message);
 }
 
+/// Leaves out the program's code, of which more is loaded whenever a periodic task runs for the first time.
+async fn allocated_bytes(proxy: &TestProxy) -> u64 {
+    proxy.process.settled_rss().await;
+    testkit::memory_kib(proxy.process.id(), "RssAnon").unwrap() * 1024
+}
+
 /// The budgets are resident bytes per idle tunnel. The TLS budget is the measured value plus 25% for other allocators
 /// and machines.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -65,9 +71,9 @@ async fn idle_tunnels_stay_within_the_memory_budget() {
         };
         // Warm up first to exclude one-time costs: per-thread buffers, tables and the allocator's first pages.
         let mut first = open(&endpoint, 300, message_size).await;
-        let before = secure.proxy.process.settled_rss().await;
+        let before = allocated_bytes(&secure.proxy).await;
         let mut tunnels = open(&endpoint, count, message_size).await;
-        let after = secure.proxy.process.settled_rss().await;
+        let after = allocated_bytes(&secure.proxy).await;
         let each = after.saturating_sub(before) / count as u64;
         eprintln!("{each} bytes resident per idle tunnel, TLS {tls:?} ({before} -> {after})");
         assert!(each <= budget, "{each} bytes per idle tunnel");
