@@ -700,7 +700,7 @@ apiVersion: apps/v1
 kind: Deployment
 metadata:
   annotations:
-    apps.jit.si/signalling-revision: 5af331a49203b0f7-ce0a7bb2036bbfed
+    apps.jit.si/signalling-revision: 5af331a49203b0f7-14a0f424a8b49b56
   labels:
     app.kubernetes.io/component: jicofo
     app.kubernetes.io/instance: jitsi-sample-0
@@ -740,7 +740,7 @@ spec:
         app.kubernetes.io/part-of: jitsi
         apps.jit.si/jitsi: jitsi-sample
         apps.jit.si/shard: jitsi-sample-0
-        apps.jit.si/signalling: 5af331a49203b0f7-ce0a7bb2036bbfed
+        apps.jit.si/signalling: 5af331a49203b0f7-14a0f424a8b49b56
     spec:
       affinity:
         podAffinity:
@@ -760,7 +760,7 @@ spec:
                 - key: apps.jit.si/signalling
                   operator: In
                   values:
-                  - 5af331a49203b0f7-ce0a7bb2036bbfed
+                  - 5af331a49203b0f7-14a0f424a8b49b56
               topologyKey: kubernetes.io/hostname
             weight: 100
         podAntiAffinity:
@@ -809,7 +809,7 @@ spec:
                 - key: apps.jit.si/signalling
                   operator: In
                   values:
-                  - 5af331a49203b0f7-ce0a7bb2036bbfed
+                  - 5af331a49203b0f7-14a0f424a8b49b56
               topologyKey: kubernetes.io/hostname
             weight: 10
           - podAffinityTerm:
@@ -826,7 +826,7 @@ spec:
                 - key: apps.jit.si/signalling
                   operator: In
                   values:
-                  - 5af331a49203b0f7-ce0a7bb2036bbfed
+                  - 5af331a49203b0f7-14a0f424a8b49b56
               topologyKey: topology.kubernetes.io/zone
             weight: 5
       automountServiceAccountToken: false
@@ -961,7 +961,7 @@ spec:
         app.kubernetes.io/part-of: jitsi
         apps.jit.si/jitsi: jitsi-sample
         apps.jit.si/shard: jitsi-sample-0
-        apps.jit.si/signalling: 5af331a49203b0f7-ce0a7bb2036bbfed
+        apps.jit.si/signalling: 5af331a49203b0f7-14a0f424a8b49b56
     spec:
       affinity:
         podAffinity:
@@ -981,7 +981,7 @@ spec:
                 - key: apps.jit.si/signalling
                   operator: In
                   values:
-                  - 5af331a49203b0f7-ce0a7bb2036bbfed
+                  - 5af331a49203b0f7-14a0f424a8b49b56
               topologyKey: kubernetes.io/hostname
             weight: 100
         podAntiAffinity:
@@ -1030,7 +1030,7 @@ spec:
                 - key: apps.jit.si/signalling
                   operator: In
                   values:
-                  - 5af331a49203b0f7-ce0a7bb2036bbfed
+                  - 5af331a49203b0f7-14a0f424a8b49b56
               topologyKey: kubernetes.io/hostname
             weight: 10
           - podAffinityTerm:
@@ -1047,7 +1047,7 @@ spec:
                 - key: apps.jit.si/signalling
                   operator: In
                   values:
-                  - 5af331a49203b0f7-ce0a7bb2036bbfed
+                  - 5af331a49203b0f7-14a0f424a8b49b56
               topologyKey: topology.kubernetes.io/zone
             weight: 5
       automountServiceAccountToken: false
@@ -3524,7 +3524,7 @@ spec:
             - key: apps.jit.si/signalling
               operator: In
               values:
-              - 5af331a49203b0f7-ce0a7bb2036bbfed
+              - 5af331a49203b0f7-14a0f424a8b49b56
           topologyKey: kubernetes.io/hostname
         weight: 20
     podAntiAffinity:
@@ -3769,7 +3769,7 @@ spec:
             - key: apps.jit.si/signalling
               operator: In
               values:
-              - 5af331a49203b0f7-ce0a7bb2036bbfed
+              - 5af331a49203b0f7-14a0f424a8b49b56
           topologyKey: kubernetes.io/hostname
         weight: 20
     podAntiAffinity:
@@ -4426,7 +4426,7 @@ apiVersion: apps/v1
 kind: StatefulSet
 metadata:
   annotations:
-    apps.jit.si/signalling-revision: 5af331a49203b0f7-ce0a7bb2036bbfed
+    apps.jit.si/signalling-revision: 5af331a49203b0f7-14a0f424a8b49b56
   labels:
     app.kubernetes.io/component: prosody
     app.kubernetes.io/instance: jitsi-sample-0
@@ -4455,7 +4455,7 @@ spec:
     metadata:
       annotations:
         apps.jit.si/env-checksum: 29b749e20ec657bb
-        apps.jit.si/module-checksum: fa24d9c9fb24069f
+        apps.jit.si/module-checksum: 22b6794918a3e230
         cluster-autoscaler.kubernetes.io/safe-to-evict: "false"
         karpenter.sh/do-not-disrupt: "true"
       labels:
@@ -4466,7 +4466,7 @@ spec:
         app.kubernetes.io/part-of: jitsi
         apps.jit.si/jitsi: jitsi-sample
         apps.jit.si/shard: jitsi-sample-0
-        apps.jit.si/signalling: 5af331a49203b0f7-ce0a7bb2036bbfed
+        apps.jit.si/signalling: 5af331a49203b0f7-14a0f424a8b49b56
     spec:
       affinity:
         podAffinity:
@@ -4486,7 +4486,7 @@ spec:
                 - key: apps.jit.si/signalling
                   operator: In
                   values:
-                  - 5af331a49203b0f7-ce0a7bb2036bbfed
+                  - 5af331a49203b0f7-14a0f424a8b49b56
               topologyKey: kubernetes.io/hostname
             weight: 100
         podAntiAffinity:
@@ -4535,7 +4535,7 @@ spec:
                 - key: apps.jit.si/signalling
                   operator: In
                   values:
-                  - 5af331a49203b0f7-ce0a7bb2036bbfed
+                  - 5af331a49203b0f7-14a0f424a8b49b56
               topologyKey: kubernetes.io/hostname
             weight: 10
           - podAffinityTerm:
@@ -4552,7 +4552,7 @@ spec:
                 - key: apps.jit.si/signalling
                   operator: In
                   values:
-                  - 5af331a49203b0f7-ce0a7bb2036bbfed
+                  - 5af331a49203b0f7-14a0f424a8b49b56
               topologyKey: topology.kubernetes.io/zone
             weight: 5
       automountServiceAccountToken: false

@@ -167,7 +167,7 @@ fn of_surge(world: World) -> [Rule; 2] {
     let works = |shard: Shard| shard.pods == Pods::Up && shard.node == Node::Ready && shard.template.works();
     let is_outdated = |shard: Shard| shard.is_active() && shard.template != world.template;
     let can_go_on = world.count(|shard| !works(shard)) == 0 && world.count(is_outdated) > 0;
-    let is_surge_used = world.count(|_| true) >= usize::from(world.desired + world.surge);
+    let is_surge_used = world.count(|_| true) >= usize::from(world.desired + world.surge.min(world.desired));
 
     let has_failed = |shard: Shard| shard.announced && matches!(shard.pods, Pods::Failing | Pods::Lost);
     let failed = world.count(|shard| shard.is_active() && shard.template == world.template && has_failed(shard));
