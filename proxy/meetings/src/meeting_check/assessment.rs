@@ -250,10 +250,10 @@ impl Assessment {
             return Fitness::Failing { why: self.describe_faults(), ends_calls, is_unverified: self.is_unverified };
         }
 
-        // Its old accounts would work in the rooms that are still pinned to it, so those without a call must move.
+        // Its old accounts would work in the rooms that are still pinned to it, so those must move.
         if self.seen.pairing.as_ref().is_some_and(|pairing| pairing.is_restored) {
             let why = "it has returned to an earlier state of the site's accounts and settings".into();
-            return Fitness::Failing { why, ends_calls: false, is_unverified: self.is_unverified };
+            return Fitness::Failing { why, ends_calls: true, is_unverified: self.is_unverified };
         }
 
         if self.is_unverified {

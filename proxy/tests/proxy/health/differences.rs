@@ -118,7 +118,7 @@ async fn machine_without_the_current_accounts_gets_new_rooms_only_if_no_other_do
 
 #[tokio::test]
 #[ignore = "needs Prosody and nginx: make test-all"]
-async fn restored_machine_loses_its_rooms_without_a_call_but_remains_the_last_resort() {
+async fn restored_machine_loses_its_rooms_but_remains_the_last_resort() {
     let mut shards = start().await;
     let proxy = shards.proxy("", true).await;
     until_status(&proxy, 0, "Healthy").await;

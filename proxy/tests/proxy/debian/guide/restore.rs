@@ -140,7 +140,7 @@ async fn either_machine_returns_from_an_old_backup() {
 
         let attempts =
             async || shell(&format!("for room in $(seq 20); do {LOG_IN} {SECOND_ADDRESS} pinned$room ann; done"));
-        poll_until("the idle rooms to move", attempts, |results| !results.contains("shard-1")).await;
+        poll_until("the rooms to move", attempts, |results| !results.contains("shard-1")).await;
         eprintln!("no room was on the restored first machine after {:?}", restored.elapsed());
         assert_eq!(log_in("pinned", "ann"), ["shard-2 failure".into()].into());
 
