@@ -70,7 +70,13 @@ fn check_pairing(pairing: &Pairing) -> impl Iterator<Item = Finding> {
         let severity = if it.is_critical { Critical } else { Warning };
         severity.finding("shards_differ", &it.cause, &it.cure).after(delay)
     };
-    pairing.findings.iter().take(MAX_PAIRING_FINDINGS).map(finding)
+
+    let is_unexplained = !pairing.is_current && pairing.findings.is_empty();
+    let catching_up = is_unexplained.then(|| {
+        let cure = "Wait until it has compared them, and check the other machine's findings.";
+        Warning.finding("shards_differ", "it may lack the other machine's latest accounts", cure).after(delay)
+    });
+    pairing.findings.iter().take(MAX_PAIRING_FINDINGS).map(finding).chain(catching_up)
 }
 
 fn check_edits(facts: &ShardFacts<'_>, pairing: &Pairing) -> Option<Finding> {

@@ -111,6 +111,8 @@ async fn machine_without_the_current_accounts_gets_new_rooms_only_if_no_other_do
     until_status(&proxy, 2, "b: the accounts differ").await;
 
     report(&shards.1, r#"{"is_current": false, "findings": []}"#);
+    until_status(&proxy, 1, "b: it may lack the other machine's latest accounts").await;
+
     shards.0.nginx.kill();
     until_status(&proxy, 1, "remove its DNS record").await;
     assert_eq!(shards_of_new_rooms(&proxy, "alone").await, ["b".to_owned()].into());
