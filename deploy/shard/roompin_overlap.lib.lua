@@ -117,9 +117,11 @@ local function delay_for(request, meeting_id)
         return is_from_before_restart and start_delay(meeting_id, OVERLAP) or nil;
     end
 
-    for _, child in ipairs(request.tags) do
-        local is_expiry = child.name == "endpoint" and child.attr.expire == "true";
-        if not (is_expiry and delay and delay.endpoints[child.attr.id]) then return nil; end
+    if not delay or not request:get_child("endpoint") then return nil; end
+
+    -- Other children do not count, because Jicofo adds some to every request, such as `traceparent`.
+    for endpoint in request:childtags("endpoint") do
+        if endpoint.attr.expire ~= "true" or not delay.endpoints[endpoint.attr.id] then return nil; end
     end
     return delay;
 end

@@ -80,6 +80,23 @@ async fn call_of_a_moved_room_ends_after_ten_seconds() {
 
 #[tokio::test]
 #[ignore = "needs Prosody: make test-all"]
+async fn unknown_child_of_a_request_does_not_change_its_delay() {
+    let shard = Shard::with_breweries().await;
+    let mut call = Call::start(&shard).await;
+    call.close_session(false).await;
+
+    for (marker, content, is_delayed) in [
+        ("of-closed", "<endpoint id='ann' expire='true' stats-id='of-closed'/>", true),
+        ("of-present", "<endpoint id='bob' expire='true' stats-id='of-present'/>", false),
+        ("of-relay", "<relay id='of-relay' expire='true'/>", false),
+    ] {
+        call.send("", &format!("{content}<traceparent xmlns='unknown'/>")).await;
+        assert_eq!(call.bridge.has_received(marker).await, !is_delayed, "{marker}");
+    }
+}
+
+#[tokio::test]
+#[ignore = "needs Prosody: make test-all"]
 async fn client_that_closes_its_own_session_does_not_go_on_listening() {
     let shard = Shard::with_breweries().await;
     let mut call = Call::start(&shard).await;
