@@ -137,6 +137,8 @@ function jicofo.handle_request(event)
         return true;
     end
 
+    tracker.report_end(room_jid, session);
+
     local meeting = tracker.meetings[room_jid];
     local has_seat = meeting and meeting:reservation(session);
     if has_seat and not session.destroyed then

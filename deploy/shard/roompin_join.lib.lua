@@ -87,6 +87,9 @@ function join.await_rules(event)
     if obstacle == "elsewhere" then return refuse(event, "the protected room belongs on another shard"); end
     if obstacle == "unknown" then return refuse(event, "its rules are unknown"); end
 
+    -- The module does not see a request to Jicofo over HTTP.
+    tracker.report_end(room_jid, session);
+
     local meeting = tracker.meetings[room_jid];
     if not meeting then return; end
     if not meeting.has_room then return refuse(event, "Jicofo has not opened the room"); end

@@ -559,6 +559,12 @@ function Meeting:end_wait()
     self.outsiders = {};
 end
 
+--- Tells a client that this meeting has ended. The script in config.js hangs up if it is rejoining with one of the IDs.
+---@param address string
+function Meeting:report_end(address)
+    notify(address, "ended", { ids = self.rules_id .. " " .. table.concat(self.earlier_ids, " ") });
+end
+
 --- Sends a client the ID of the rules, which its proxy compares with the record before a rejoin. The script in
 --- config.js also needs the ID of the seat, to report lost media. After a rejoin, it continues only if it finds the ID
 --- that it knew, so a client that has taken a seat gets the earlier IDs too.

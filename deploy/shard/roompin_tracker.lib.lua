@@ -35,6 +35,8 @@ local ELECTION_DELAY = 20;
 local DELAY_PER_PARTICIPANT = 0.002;
 -- Seconds between two warnings about rooms that stay closed.
 local WARNING_INTERVAL = 10;
+-- Seconds for which clients are told that a meeting has ended. A page tries to rejoin for 100 seconds.
+local ENDED_TTL = 120;
 
 local muc = module:depends "muc";
 
@@ -43,6 +45,9 @@ local meetings = {};
 -- The meetings that have ended with a broken connection. They continue if its replica turns out to be lost.
 ---@type table<string, Meeting>
 local dormant = {};
+-- The meetings that were ended for all while participants may have been rejoining.
+---@type table<string, Meeting?>
+local ended = {};
 local scheduled = {};
 local is_stopping = false;
 local warning_due = 0;
@@ -294,6 +299,7 @@ local function apply_answer(room_jid, answer)
         if room and room._data.roompin_used then room:destroy(nil, "The meeting has been terminated"); end
 
         meetings[room_jid] = Meeting.restore(room_jid, record);
+        ended[room_jid] = nil;
         module:log("info", "Restoring the rules and seats of %s", room_jid);
     elseif record and is_newer and meeting and record.rules == meeting.rules_id then
         meeting:reunite(record);
@@ -360,6 +366,15 @@ function tracker.resolve(room_jid, session)
         module:log("warn", "Keeping %s closed, because no proxy has answered whether it has rules", room_jid);
     end
     return "unknown";
+end
+
+--- Tells a client if the room's last meeting has just ended. A rejoining page would otherwise wait for the next one.
+--- Call this after `resolve`, which may find that the meeting has continued on another shard.
+---@param room_jid string
+---@param session table
+function tracker.report_end(room_jid, session)
+    local meeting = ended[room_jid];
+    if meeting and session.full_jid and not session.destroyed then meeting:report_end(session.full_jid); end
 end
 
 --- Returns why a telephone caller must not enter a room. After a lost connection Jigasi rejoins by itself, also for a
@@ -530,6 +545,19 @@ module:hook_global("maybe-destroy-room", function(event)
     local has_focus = event.caller == "muc_breakout_rooms" and rooms.focus(event.room);
     if has_focus and meeting and meeting:expects_anybody() then return true; end
 end);
+
+-- An empty room is also destroyed when its meeting has moved away. This runs after any plugin that could forbid the end.
+module:hook("muc-pre-room-destroy", tasks.guarded(function(event)
+    local room_jid = event.room.jid;
+    local meeting = meetings[room_jid];
+    if not event.allowed or not meeting or not meeting.recovery:is_active() then return; end
+    if #rooms.participants(event.room) == 0 then return; end
+
+    ended[room_jid] = meeting;
+    module:add_timer(ENDED_TTL, function()
+        if ended[room_jid] == meeting then ended[room_jid] = nil; end
+    end);
+end), -100);
 
 module:hook("muc-room-destroyed", function(event)
     local meeting = meetings[event.room.jid];

@@ -4,7 +4,7 @@ use serde_json::json;
 
 use super::{
     BREAKOUT,
-    scripted::{RULES_ID, Shard, password},
+    scripted::{GENERATION, RULES_ID, Shard, password},
     site::{IN_LOBBY, PARTICIPANT},
 };
 
@@ -161,4 +161,26 @@ async fn rules_that_have_lost_a_protection_confirm_no_earlier_id() {
     let mut member = room.admit("member", "").await;
     member.until_announced().await;
     assert!(!member.has_received(RULES_ID).await);
+}
+
+#[tokio::test]
+#[ignore = "needs Prosody: make test-all"]
+async fn returning_client_learns_that_the_meeting_has_ended_unless_it_has_continued_elsewhere() {
+    let shard = Shard::start().await;
+
+    for (name, has_continued) in [("board", false), ("standup", true)] {
+        let room = shard.moved_room(name, password()).await;
+        let mut host = room.admit("host", "").await;
+        let destroy = "<query xmlns='http://jabber.org/protocol/muc#owner'><destroy/></query>";
+        host.client.session.send_iq("set", &room.jid, destroy).await.unwrap();
+
+        let mut record = room.record_with(&password());
+        record["generation"] = json!(GENERATION + 1000);
+        room.answer(if has_continued { json!({"pinned": true, "record": record}) } else { json!({"pinned": true}) })
+            .await;
+
+        let member = room.admit("member", "").await;
+        let ids = member.seen.iter().find_map(|stanza| stanza.child("ended")?.attribute("ids"));
+        assert_eq!(ids.is_some_and(|ids| ids.contains(RULES_ID)), !has_continued, "{name}");
+    }
 }
