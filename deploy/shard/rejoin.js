@@ -12,7 +12,7 @@ var SETTLE_DELAY = 10000;
 /**
  * What the page had when it was asked to rejoin. `verified` is the new conference, if its rules were confirmed in time.
  * @typedef {{ jid: string, at: number, rules?: string, wasWaiting: boolean, chat: any, password?: string,
- *   handRaisedAt?: number, wasRecordingLocally?: boolean, recordings?: string[],
+ *   wasRecordingLocally?: boolean, recordings?: string[],
  *   awaited?: { id: string, isModerator: boolean }[], returnedAt?: number, verified?: any }} Move
  */
 
@@ -96,7 +96,7 @@ function restoreChat(chat) {
   if (messages.length) dispatch({ type: 'SET_FOCUSED_TAB', tabId: chat.focusedTab });
   unread.forEach(function (/** @type {any} */ message) { addMessage(message, false); });
 
-  if (!missing.chat) reopenChat(chat);
+  if (chat.isOpen && !missing.chat) reopenChat(chat);
 }
 
 /** @param {any} chat @returns {void} */
@@ -110,7 +110,7 @@ function reopenChat(chat) {
   }
 
   var participant = recipient ? { id: formerAddress(''), name: recipient.name, isVisitor: true } : undefined;
-  if (chat.isOpen) dispatch({ type: 'OPEN_CHAT', participant: participant });
+  dispatch({ type: 'OPEN_CHAT', participant: participant });
 }
 
 var STATEMENT = 'roompinStopped';
@@ -164,15 +164,6 @@ function sendStatement(conference) {
   if (mayRecord) room.addOrReplaceInPresence('jitsi_participant_' + MAY_RECORD, { value: 'true' });
 }
 
-/** @param {MessageEvent} event @returns {void} */
-function watchEmbedder(event) {
-  var isStop = event.source === window.parent && String(event.data).indexOf('"name":"stop-recording"') >= 0;
-  if (!isStop) return;
-
-  noteStoppedRecording();
-  objectTo('recording');
-}
-
 /** @param {any} conference @param {string} activity @returns {boolean} */
 function hasObjection(conference, activity) {
   return stated.activities.indexOf(activity) >= 0 || conference.getParticipants().some(function (/** @type {any} */ it) {
@@ -200,6 +191,62 @@ function readStatements(conference, move, activity) {
  */
 function hasConsent(conference, move, activity) {
   return guarded(readStatements)(conference, move, activity) === true;
+}
+
+/** @type {{ send?: any, id?: string, count: number, held: any[] }} */
+var embedder = { count: 0, held: [] };
+
+/** @returns {void} */
+function holdEvents() {
+  var participants = feature('base/participants');
+  embedder.id = embedder.id || participants.local.id;
+  embedder.count = participants.remote.size;
+}
+
+/** @returns {void} */
+function releaseEvents() {
+  if (embedder.id && quiet.until && feature('base/participants').remote.size < embedder.count) return;
+
+  embedder.count = 0;
+  embedder.held.splice(0).forEach(embedder.send);
+}
+
+/** @param {any} event @returns {void} */
+function filterEvent(event) {
+  if (event.name === 'video-conference-left' || event.visitor) {
+    embedder.id = undefined;
+    releaseEvents();
+  }
+
+  if (embedder.count && /^(participant-left|breakout-rooms-updated)$/.test(event.name)) return void embedder.held.push(event);
+
+  var isRequest = last.move && event.error && event.error.params && event.error.params[0] === last.move.jid;
+  if (isRequest || embedder.id && event.name === 'video-conference-joined') return;
+
+  if (embedder.id && event.id === feature('base/participants').local.id) event.id = embedder.id;
+  embedder.send(event);
+}
+
+/** @returns {void} */
+function watchEvents() {
+  embedder.send = page.APP.API._sendEvent.bind(page.APP.API);
+  page.APP.API._sendEvent = guarded(filterEvent);
+}
+
+/** @param {MessageEvent} event @returns {void} */
+function watchCommand(event) {
+  var text = event.source === window.parent ? String(event.data) : '';
+
+  if (/"name":"stop-recording"/.test(text)) {
+    noteStoppedRecording();
+    objectTo('recording');
+  }
+
+  var isCutOff = last.conference && state.name !== 'meeting' || embedder.held.some(function (it) { return text.indexOf(it.id) >= 0; });
+  if (!isCutOff || !/"name":"send-(chat|endpoint-text)-message"/.test(text)) return;
+
+  event.stopImmediatePropagation();
+  page.APP.API.notifyError({ name: 'roompin.messageNotSent', isFatal: false, params: JSON.parse(text).params.data.data });
 }
 
 /** @param {any} object @param {string[]} names @returns {boolean} */
@@ -534,14 +581,6 @@ function forgetGuests() {
   });
 }
 
-/** @param {any} conference @param {Move} move @returns {void} */
-function rememberMeeting(conference, move) {
-  move.handRaisedAt = feature('base/participants').local.raisedHandTimestamp;
-  move.password = feature('base/conference').locked === 'LOCKED_LOCALLY' && feature('base/conference').password;
-
-  if (!move.wasWaiting) page.APP.API.notifyUserLeft(conference.myUserId());
-}
-
 /** @param {any} conference @param {Move} move @returns {true} */
 function secureTracks(conference, move) {
   if (withheld.share) endShare();
@@ -566,6 +605,7 @@ function leave(conference) {
 
   /** @type {Move} */
   var move = { jid: jid, at: origin.at, rules: origin.rules, wasWaiting: origin.wasWaiting, chat: feature('chat') };
+  move.password = feature('base/conference').locked === 'LOCKED_LOCALLY' && feature('base/conference').password;
   last.move = move;
   quiet.wasLocked = conference.room.locked;
   enter('rejoining');
@@ -580,7 +620,8 @@ function leave(conference) {
   page.Promise.resolve().then(function () { clock.isLeaving = false; });
 
   interruptTyping();
-  [prepareStatement, rememberRecordings, rememberMeeting, forgetGuests].forEach(function (step) { guarded(step)(conference, move); });
+  if (!move.wasWaiting) guarded(holdEvents)();
+  [prepareStatement, rememberRecordings, forgetGuests].forEach(function (step) { guarded(step)(conference, move); });
   guarded(hideArrivalsAndDepartures)(RESTORE_TIMEOUT);
 }
 
@@ -614,13 +655,15 @@ function arrive(conference, move) {
 /** @param {Move} move @returns {void} */
 function resume(move) {
   var conference = joinedConference(), rules = currentRules(conference);
-  if (!conference) return;
-
   move.returnedAt = Date.now();
+
+  if (!conference) return void delete last.joining._updateStartMutedPolicy;
+
   if (move.rules && Date.now() - move.at < RESTORE_TIMEOUT) move.verified = conference;
   guarded(resumeRecordings)(conference, move);
 
-  if (move.handRaisedAt) dispatch({ type: 'LOCAL_PARTICIPANT_RAISE_HAND', raisedHandTimestamp: move.handRaisedAt });
+  var hand = feature('base/participants').local.raisedHandTimestamp;
+  if (hand) [0, hand].forEach(function (it) { dispatch({ type: 'LOCAL_PARTICIPANT_RAISE_HAND', raisedHandTimestamp: it }); });
 
   if (move.password && rules && rules.id === move.rules) {
     dispatch({ type: 'SET_PASSWORD', conference: conference, method: conference.lock, password: move.password });
@@ -1310,7 +1353,8 @@ function isPrompting() {
 
 /** @param {Move} move @returns {State} */
 function afterRejoining(move) {
-  if (move.wasWaiting && feature('base/conference').membersOnly) return 'outside';
+  var room = feature('base/conference');
+  if (room.membersOnly || room.passwordRequired || isPrompting() && Date.now() - move.at > RESTORE_TIMEOUT) return 'outside';
 
   var hasFailed = errors().some(function (error) { return !error.recoverable && error.name !== 'conference.destroyed'; });
   return hasFailed ? 'ended' : 'rejoining';
@@ -1336,17 +1380,18 @@ function nextState() {
   return conference && !conference.xmpp.connection.connected ? 'interrupted' : 'meeting';
 }
 
-/** @param {(move: Move) => void} resume Called when a move has ended in the meeting. @returns {void} */
+/** @param {(move: Move) => void} resume Called when a move has ended. @returns {void} */
 function advance(resume) {
   if (state.name === 'ended') return stayEnded();
   if (state.name === 'outside' || state.name === 'left') return;
 
-  if (state.name === 'interrupted' ? !window.navigator.onLine : state.name === 'rejoining' && isPrompting()) enter(state.name);
+  if (state.name === 'interrupted' && !window.navigator.onLine) enter(state.name);
 
   var move = last.move, next = nextState();
   if (next === 'ended') return hasFatalError() && !move ? end() : giveUp();
   if (next === state.name) return;
 
+  if (next === 'outside' && move && !move.wasWaiting) stopCapture();
   enter(next);
   last.move = undefined;
   if (move) resume(move);
@@ -1526,8 +1571,12 @@ function releaseDevices() {
   withheld.devices = undefined;
 
   dispatch({ type: 'HIDE_NOTIFICATION', uid: 'asked-to-unmute' });
-  if (withheld.hasLostDevice) warn('The meeting was interrupted, and your microphone or camera was turned off');
-  withheld.hasLostDevice = false;
+}
+
+/** @returns {void} */
+function reportLostDevice() {
+  if (withheld.hasLostDevice) showWhile('roompin', true, { title: 'The meeting was interrupted, and your microphone or camera was turned off' });
+  if (!withheld.devices) withheld.hasLostDevice = false;
 }
 
 /** @returns {void} */
@@ -1536,6 +1585,7 @@ function proceed() {
   if (isOver()) return;
 
   guarded(releaseDevices)();
+  reportLostDevice();
   watchShare();
 }
 
@@ -1567,9 +1617,12 @@ function watchConference(conference) {
 function readMessage(message) {
   if (/[@/]/.test(message.getAttribute('from') || '@') || message.getAttribute('type') === 'error') return;
 
-  var rules = message.querySelector('rules'), interruption = message.querySelector('interrupted');
+  var rules = message.querySelector('rules'), interruption = message.querySelector('interrupted'), ending = message.querySelector('ended');
   if (interruption) noteLock(Number(interruption.getAttribute('seconds')));
   if (rules) readRules(rules);
+
+  var hasEnded = ending && last.move && String(ending.getAttribute('ids')).split(' ').indexOf(String(last.move.rules)) >= 0;
+  if (hasEnded) last.joining.room.eventEmitter.emit(DESTROYED_EVENT, 'The meeting has been terminated');
   setTimeout(guarded(proceed), 0);
 }
 
@@ -1614,16 +1667,17 @@ guarded(muteAfterReload)();
 
 window.addEventListener('keydown', guarded(watchKey), true);
 window.addEventListener('keyup', guarded(watchKey), true);
-window.addEventListener('message', guarded(watchEmbedder));
+window.addEventListener('message', guarded(watchCommand));
 
 setTimeout(function start() {
   if (!page.APP || !page.APP.store) return void setTimeout(start, 100);
 
+  guarded(watchEvents)();
   page.APP.store.subscribe(guarded(update));
   guarded(update)();
 
   var steps = [watchClock, proceed, explainWait, explainLock, warnOfLostActions, watchMedia, watchSession, watchRecordings,
-    replaceStalledSocket, showArrivalsAndDepartures];
+    replaceStalledSocket, showArrivalsAndDepartures, releaseEvents];
   steps.forEach(function (step) { setInterval(guarded(step), 250); });
 });
 

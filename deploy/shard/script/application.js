@@ -11,7 +11,7 @@ export const SETTLE_DELAY = 10000;
 /**
  * What the page had when it was asked to rejoin. `verified` is the new conference, if its rules were confirmed in time.
  * @typedef {{ jid: string, at: number, rules?: string, wasWaiting: boolean, chat: any, password?: string,
- *   handRaisedAt?: number, wasRecordingLocally?: boolean, recordings?: string[],
+ *   wasRecordingLocally?: boolean, recordings?: string[],
  *   awaited?: { id: string, isModerator: boolean }[], returnedAt?: number, verified?: any }} Move
  */
 

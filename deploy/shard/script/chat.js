@@ -51,7 +51,7 @@ export function restoreChat(chat) {
   if (messages.length) dispatch({ type: 'SET_FOCUSED_TAB', tabId: chat.focusedTab });
   unread.forEach(function (/** @type {any} */ message) { addMessage(message, false); });
 
-  if (!missing.chat) reopenChat(chat);
+  if (chat.isOpen && !missing.chat) reopenChat(chat);
 }
 
 // A private chat stays private, so its next message fails instead of going to everybody. The application forgets the
@@ -67,5 +67,5 @@ function reopenChat(chat) {
   }
 
   const participant = recipient ? { id: formerAddress(''), name: recipient.name, isVisitor: true } : undefined;
-  if (chat.isOpen) dispatch({ type: 'OPEN_CHAT', participant: participant });
+  dispatch({ type: 'OPEN_CHAT', participant: participant });
 }

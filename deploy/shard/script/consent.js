@@ -2,7 +2,7 @@
 // causes a move, so each page that rejoins says in its first presence what it may have stopped.
 
 import { feature, guarded, last, missing } from './application.js';
-import { mayHaveStopped, noteStoppedRecording } from './moderation.js';
+import { mayHaveStopped } from './moderation.js';
 /** @import { Move } from './application.js' */
 
 // Its value is the participant's former ID, followed by the activities, separated by spaces. An activity is `share`,
@@ -59,16 +59,6 @@ export function sendStatement(conference) {
   const rights = feature('base/participants').local.features || {};
   const mayRecord = String(rights.recording) === 'true' || String(rights.livestreaming) === 'true';
   if (mayRecord) room.addOrReplaceInPresence('jitsi_participant_' + MAY_RECORD, { value: 'true' });
-}
-
-// Between the two parts of a recording, the application ignores this command of the iframe API.
-/** @param {MessageEvent} event @returns {void} */
-export function watchEmbedder(event) {
-  const isStop = event.source === window.parent && String(event.data).indexOf('"name":"stop-recording"') >= 0;
-  if (!isStop) return;
-
-  noteStoppedRecording();
-  objectTo('recording');
 }
 
 /** @param {any} conference @param {string} activity @returns {boolean} */

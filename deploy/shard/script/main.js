@@ -1,7 +1,8 @@
 // Connects the application's events to the other parts.
 
 import { DESTROYED_EVENT, NAMESPACE, feature, guarded, joinedConference, last, page } from './application.js';
-import { objectTo, sendStatement, watchEmbedder } from './consent.js';
+import { objectTo, sendStatement } from './consent.js';
+import { releaseEvents, watchCommand, watchEvents } from './embedder.js';
 import { declareAbilities } from './internals.js';
 import { watchKey } from './keyboard.js';
 import { watchMedia } from './media.js';
@@ -14,7 +15,7 @@ import { hideEncryptionWarning, muteAfterReload, rememberRoom, showEncryptionWar
 import { readRules, replaceStalledSocket, startSession, watchSession } from './session.js';
 import { watchShare } from './sharing.js';
 import { advance, enter, explainWait, handleExpiredToken, isOver, state } from './states.js';
-import { releaseDevices, withheld, withholdTracks } from './tracks.js';
+import { releaseDevices, reportLostDevice, withheld, withholdTracks } from './tracks.js';
 
 // Nothing is released unless the state is current.
 /** @returns {void} */
@@ -23,6 +24,7 @@ function proceed() {
   if (isOver()) return;
 
   guarded(releaseDevices)();
+  reportLostDevice();
   watchShare();
 }
 
@@ -56,9 +58,13 @@ function watchConference(conference) {
 function readMessage(message) {
   if (/[@/]/.test(message.getAttribute('from') || '@') || message.getAttribute('type') === 'error') return;
 
-  const rules = message.querySelector('rules'), interruption = message.querySelector('interrupted');
+  const rules = message.querySelector('rules'), interruption = message.querySelector('interrupted'), ending = message.querySelector('ended');
   if (interruption) noteLock(Number(interruption.getAttribute('seconds')));
   if (rules) readRules(rules);
+
+  // The application then ends the call as it has for those who were in the room.
+  const hasEnded = ending && last.move && String(ending.getAttribute('ids')).split(' ').indexOf(String(last.move.rules)) >= 0;
+  if (hasEnded) last.joining.room.eventEmitter.emit(DESTROYED_EVENT, 'The meeting has been terminated');
   setTimeout(guarded(proceed), 0);
 }
 
@@ -105,15 +111,16 @@ guarded(muteAfterReload)();
 
 window.addEventListener('keydown', guarded(watchKey), true);
 window.addEventListener('keyup', guarded(watchKey), true);
-window.addEventListener('message', guarded(watchEmbedder));
+window.addEventListener('message', guarded(watchCommand));
 
 setTimeout(function start() {
   if (!page.APP || !page.APP.store) return void setTimeout(start, 100);
 
+  guarded(watchEvents)();
   page.APP.store.subscribe(guarded(update));
   guarded(update)();
 
   const steps = [watchClock, proceed, explainWait, explainLock, warnOfLostActions, watchMedia, watchSession, watchRecordings,
-    replaceStalledSocket, showArrivalsAndDepartures];
+    replaceStalledSocket, showArrivalsAndDepartures, releaseEvents];
   steps.forEach(function (step) { setInterval(guarded(step), 250); });
 });

@@ -3,6 +3,7 @@
 import { RESTORE_TIMEOUT, SETTLE_DELAY, dispatch, feature, guarded, joinedConference, last, missing, page } from './application.js';
 import { restoreChat } from './chat.js';
 import { prepareStatement } from './consent.js';
+import { holdEvents } from './embedder.js';
 import { interruptTyping } from './keyboard.js';
 import { hideArrivalsAndDepartures, quiet } from './notices.js';
 import { endOverlap, startOverlap } from './overlap.js';
@@ -28,15 +29,6 @@ function forgetGuests() {
   feature('lobby').knockingParticipants.forEach(function (/** @type {any} */ guest) {
     dispatch({ type: 'KNOCKING_PARTICIPANT_LEFT', id: guest.id });
   });
-}
-
-/** @param {any} conference @param {Move} move @returns {void} */
-function rememberMeeting(conference, move) {
-  move.handRaisedAt = feature('base/participants').local.raisedHandTimestamp;
-  move.password = feature('base/conference').locked === 'LOCKED_LOCALLY' && feature('base/conference').password;
-
-  // The iframe API counts the participant again when it rejoins.
-  if (!move.wasWaiting) page.APP.API.notifyUserLeft(conference.myUserId());
 }
 
 /** @param {any} conference @param {Move} move @returns {true} */
@@ -66,6 +58,7 @@ export function leave(conference) {
 
   /** @type {Move} */
   const move = { jid: jid, at: origin.at, rules: origin.rules, wasWaiting: origin.wasWaiting, chat: feature('chat') };
+  move.password = feature('base/conference').locked === 'LOCKED_LOCALLY' && feature('base/conference').password;
   last.move = move;
   quiet.wasLocked = conference.room.locked;
   enter('rejoining');
@@ -81,7 +74,8 @@ export function leave(conference) {
   page.Promise.resolve().then(function () { clock.isLeaving = false; });
 
   interruptTyping();
-  [prepareStatement, rememberRecordings, rememberMeeting, forgetGuests].forEach(function (step) { guarded(step)(conference, move); });
+  if (!move.wasWaiting) guarded(holdEvents)();
+  [prepareStatement, rememberRecordings, forgetGuests].forEach(function (step) { guarded(step)(conference, move); });
   guarded(hideArrivalsAndDepartures)(RESTORE_TIMEOUT);
 }
 
@@ -118,14 +112,17 @@ export function arrive(conference, move) {
 /** @param {Move} move @returns {void} */
 export function resume(move) {
   const conference = joinedConference(), rules = currentRules(conference);
-  if (!conference) return;
-
   move.returnedAt = Date.now();
+
+  // Whoever has met a prompt is a newcomer, to whom "everyone starts muted" applies.
+  if (!conference) return void delete last.joining._updateStartMutedPolicy;
+
   if (move.rules && Date.now() - move.at < RESTORE_TIMEOUT) move.verified = conference;
   guarded(resumeRecordings)(conference, move);
 
-  // The original time keeps the participant's place in the queue.
-  if (move.handRaisedAt) dispatch({ type: 'LOCAL_PARTICIPANT_RAISE_HAND', raisedHandTimestamp: move.handRaisedAt });
+  // The application announces a hand only when it changes. The original time keeps its place in the queue.
+  const hand = feature('base/participants').local.raisedHandTimestamp;
+  if (hand) [0, hand].forEach(function (it) { dispatch({ type: 'LOCAL_PARTICIPANT_RAISE_HAND', raisedHandTimestamp: it }); });
 
   // Whoever has set the password can still see it, unless it may have changed.
   if (move.password && rules && rules.id === move.rules) {

@@ -1,6 +1,6 @@
 // The states of a page. Each wait ends in the meeting, or in the application's own screen with all capture stopped.
 //
-//   outside      not yet admitted, or after hanging up
+//   outside      not yet admitted, at a prompt that has ended a move, or after hanging up
 //   meeting      in the meeting
 //   interrupted  without a connection to the server; the call may continue
 //   rejoining    asked to rejoin, and not yet in the room
@@ -8,7 +8,7 @@
 //   ended        in the screen from which the application reloads
 //   left         after hanging up during a move
 
-import { dispatch, feature, guarded, joinedConference, last } from './application.js';
+import { RESTORE_TIMEOUT, dispatch, feature, guarded, joinedConference, last } from './application.js';
 import { NOTICE_DELAY, showReconnecting } from './notices.js';
 import { closeRecorder } from './recordings.js';
 import { markWindow, prepareReload } from './reload.js';
@@ -109,9 +109,12 @@ export function isPrompting() {
   return Boolean(feature('base/conference').membersOnly) || errors().some(function (error) { return error.recoverable; });
 }
 
+// A seat passes the lobby and the password, so a page that meets either is a newcomer. A page with a seat may have to
+// wait for a host or a login, and remains in its move for as long as it could keep its devices on.
 /** @param {Move} move @returns {State} */
 function afterRejoining(move) {
-  if (move.wasWaiting && feature('base/conference').membersOnly) return 'outside';
+  const room = feature('base/conference');
+  if (room.membersOnly || room.passwordRequired || isPrompting() && Date.now() - move.at > RESTORE_TIMEOUT) return 'outside';
 
   // The request to rejoin is an error too.
   const hasFailed = errors().some(function (error) { return !error.recoverable && error.name !== 'conference.destroyed'; });
@@ -139,18 +142,19 @@ function nextState() {
   return conference && !conference.xmpp.connection.connected ? 'interrupted' : 'meeting';
 }
 
-/** @param {(move: Move) => void} resume Called when a move has ended in the meeting. @returns {void} */
+/** @param {(move: Move) => void} resume Called when a move has ended. @returns {void} */
 export function advance(resume) {
   if (state.name === 'ended') return stayEnded();
   if (state.name === 'outside' || state.name === 'left') return;
 
   // An offline page sends nothing, and could not reload.
-  if (state.name === 'interrupted' ? !window.navigator.onLine : state.name === 'rejoining' && isPrompting()) enter(state.name);
+  if (state.name === 'interrupted' && !window.navigator.onLine) enter(state.name);
 
   const move = last.move, next = nextState();
   if (next === 'ended') return hasFatalError() && !move ? end() : giveUp();
   if (next === state.name) return;
 
+  if (next === 'outside' && move && !move.wasWaiting) stopCapture();
   enter(next);
   last.move = undefined;
   if (move) resume(move);

@@ -2,7 +2,7 @@
 // The buttons and the iframe API therefore go on showing and controlling what is sent, or is about to be.
 
 import { RESTORE_TIMEOUT, SETTLE_DELAY, dispatch, feature, guarded, ignore, joinedConference, last, page } from './application.js';
-import { warn } from './notices.js';
+import { showWhile } from './notices.js';
 /** @import { Move } from './application.js' */
 
 // The application's name of each medium under moderation, by the type of its track.
@@ -188,6 +188,11 @@ export function releaseDevices() {
 
   // The application shows a restored approval as a moderator's new request to unmute.
   dispatch({ type: 'HIDE_NOTIFICATION', uid: 'asked-to-unmute' });
-  if (withheld.hasLostDevice) warn('The meeting was interrupted, and your microphone or camera was turned off');
-  withheld.hasLostDevice = false;
+}
+
+// Until the page is in the room, the application may clear the notice.
+/** @returns {void} */
+export function reportLostDevice() {
+  if (withheld.hasLostDevice) showWhile('roompin', true, { title: 'The meeting was interrupted, and your microphone or camera was turned off' });
+  if (!withheld.devices) withheld.hasLostDevice = false;
 }

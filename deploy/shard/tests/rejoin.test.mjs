@@ -1,6 +1,7 @@
 // The tests of deploy/shard/rejoin.js.
 import "./rejoin/chat.mjs";
 import "./rejoin/delivery.mjs";
+import "./rejoin/embedder.mjs";
 import "./rejoin/internals.mjs";
 import "./rejoin/keyboard.mjs";
 import "./rejoin/lecture.mjs";

@@ -14,7 +14,16 @@ test("chat returns only to the same room, without the old IDs and the lobby's me
     page.join({ roomjid });
     assert.deepEqual(page.messages().map((it) => `${it.message} ${it.hasRead} ${Boolean(it.isFromVisitor)}`), expected);
     page.messages().forEach((it) => assert.match(it.participantId, /^board@conference.meet.test\/\w+[xy]$/));
-    assert.deepEqual(page.notices(), expected.length ? ["dialog.sessionRestarted"] : []);
+  }
+});
+
+test("notice about a private chat appears only if the chat is open", async () => {
+  for (const isOpen of [false, true]) {
+    const page = new Page();
+    page.state.chat = { messages: [{ privateMessage: true, messageType: "remote", displayName: "Ann" }], isOpen };
+    await page.leave();
+    page.join();
+    assert.deepEqual(page.notices(), isOpen ? ["dialog.sessionRestarted"] : []);
   }
 });
 

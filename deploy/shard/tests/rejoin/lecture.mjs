@@ -46,11 +46,6 @@ class Presenter extends Page {
     this.start("screenshare");
   }
 
-  /** Receives a command of the iframe API. */
-  command(name, source = this.window.parent) {
-    this.keyListeners.message({ source, data: JSON.stringify({ postis: true, params: { type: "event", data: { data: [], name } } }) });
-  }
-
   buttons() {
     return this.state.notifications.notifications.flatMap(({ props }) => props.customActionNameKey?.[0] ?? []).sort();
   }
@@ -261,7 +256,7 @@ test("stream waits for a guest whose token may stop it", async () => {
 });
 
 test("embedding page can stop the stream in the middle of a move", async () => {
-  for (const [command, expected] of [[["stop-recording"], ""], [["stop-recording", {}], ",stream"], [["subject"], ",stream"]]) {
+  for (const [command, expected] of [[["stop-recording"], ""], [["stop-recording", [], {}], ",stream"], [["subject"], ",stream"]]) {
     const page = await Presenter.start();
     await page.leave();
     page.command(...command);

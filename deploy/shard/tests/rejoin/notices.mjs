@@ -45,7 +45,7 @@ test("notice of a move gives way to the application's own screens", async () => 
   page.wait(250);
   assert.deepEqual(page.notices(), ["connection.CONNECTING"]);
 
-  page.prompt("passwordRequired");
+  page.prompt("authRequired");
   page.wait(250);
   assert.deepEqual(page.notices(), []);
 });

@@ -36,7 +36,7 @@ export class Page {
   own = {
     muteAudio: async (muted) => this.mute("audio", muted),
     muteVideo: (muted) => this.mute("video", muted),
-    hangup: () => this.hangUp(),
+    hangup: (_asksForFeedback, reason) => this.hangUp(reason),
     startConference: () => this.state["base/config"].iAmRecorder,
   };
   listeners = [];
@@ -46,6 +46,14 @@ export class Page {
   actions = [];
   captured = [];
   conferences = [];
+  /** The events that the iframe API has sent to the embedding page. */
+  events = [];
+  api = {
+    _sendEvent: (event) => this.events.push(event),
+    notifyUserLeft: (id) => this.api._sendEvent({ name: "participant-left", id }),
+    notifyError: (error) => this.api._sendEvent({ name: "error-occurred", error }),
+    notifyScreenSharingStatusChanged() {},
+  };
   now = 100_000;
 
   /** `name` is that of the window, which outlasts a reload. `prepare` changes the application before the script runs. */
@@ -65,7 +73,7 @@ export class Page {
       history: { replaceState: (_state, _title, url) => (this.window.location.href = url) },
       interfaceConfig: {},
       addEventListener: (type, listener) => (this.keyListeners[type] = listener),
-      APP: { store, conference: this.own, API: { notifyUserLeft() {}, notifyScreenSharingStatusChanged() {} } },
+      APP: { store, conference: this.own, API: this.api },
       JitsiMeetJS: { errors: structuredClone(ERRORS), util: { browser: { isWebKitBased: () => this.isSafari } } },
     };
     prepare?.(this);
@@ -130,6 +138,32 @@ export class Page {
     if (type === "SET_SCREEN_AUDIO_SHARE_STATE") share.isSharingAudio = action.isSharingAudio;
     if (type === "TRACK_REMOVED") this.removeTrack(action.track.jitsiTrack);
     if (type === "CONNECTION_FAILED") this.failConnection(action.error);
+    if (type === "LOCAL_PARTICIPANT_RAISE_HAND") this.raiseHand(action.raisedHandTimestamp);
+  }
+
+  /** The application announces only a change, and only in a conference that it has joined. */
+  raiseHand(time) {
+    const { local } = this.state["base/participants"], { conference } = this.state["base/conference"];
+    if (conference && time !== local.raisedHandTimestamp) conference.presence.hand = time;
+    local.raisedHandTimestamp = time;
+  }
+
+  /** Receives a command of the iframe API, and returns whether it reaches the application. */
+  command(name, data = [], source = this.window.parent) {
+    let isStopped = false;
+    const text = JSON.stringify({ postis: true, method: "message", params: { type: "event", data: { data, name } } });
+    this.keyListeners.message({ source, data: text, stopImmediatePropagation: () => (isStopped = true) });
+    return !isStopped;
+  }
+
+  addParticipant(id) {
+    this.state["base/participants"].remote.set(id, {});
+    this.api._sendEvent({ name: "participant-joined", id });
+  }
+
+  removeParticipant(id) {
+    this.state["base/participants"].remote.delete(id);
+    this.api.notifyUserLeft(id);
   }
 
   notices() {
@@ -226,8 +260,9 @@ export class Page {
     this.conference?.leave();
     const conference = this.connection.initJitsiConference(options), jid = conference.room.roomjid;
     conference.onStartMuted = () => ["audio", "video"].forEach((kind) => this.mute(kind, true));
-    conference.room.eventEmitter.on(options?.event ?? "xmpp.muc_destroyed", (reason) => this.handleDestruction(reason === jid));
+    conference.room.eventEmitter.on(options?.event ?? "xmpp.muc_destroyed", (reason) => this.handleDestruction(reason, jid));
     this.conferences.push(this.conference = conference);
+    this.state["base/participants"].local.id = `me${this.conferences.length}`;
 
     this.state["base/tracks"].forEach((entry) => conference.addTrack(entry.jitsiTrack).catch(() => {}));
     this.set("base/conference", { joining: conference });
@@ -237,6 +272,7 @@ export class Page {
   finishJoin() {
     this.conference.isJoined = true;
     this.set("base/conference", { conference: this.conference, error: this.state["base/conference"].error });
+    this.api._sendEvent({ name: "video-conference-joined", id: this.state["base/participants"].local.id });
   }
 
   /** Connects if necessary, and joins. `rules` changes the shard module's announcement, or is false if there is none. */
@@ -266,12 +302,14 @@ export class Page {
   }
 
   /** The application keeps its tracks if the join had once failed, as at the password prompt. */
-  handleDestruction(isRejoin) {
-    if (!isRejoin || this.cannotRejoin) return void this.own.hangup();
+  handleDestruction(reason, jid) {
+    this.api.notifyError({ name: "conference.destroyed", params: [reason] });
+    if (reason !== jid || this.cannotRejoin) return void this.own.hangup(true, reason);
 
     if (!this.state["base/conference"].error) this.destroyTracks();
     this.conference.leave();
     this.connection.disconnect();
+    this.state["base/participants"].remote.forEach((_, id) => this.removeParticipant(id));
     this.state["base/connection"] = {};
     this.set("base/conference", { error: { name: "conference.destroyed" } });
   }
@@ -283,12 +321,14 @@ export class Page {
     tracks.forEach((track) => this.removeTrack(track));
   }
 
-  hangUp() {
+  hangUp(reason) {
     this.hasHungUp = true;
+    this.hangupReason = reason;
     this.destroyTracks();
     this.conference.leave();
     this.connection.disconnect();
     this.set("base/conference", {});
+    this.api._sendEvent({ name: "video-conference-left" });
   }
 
   failConference(error) {

@@ -49,7 +49,8 @@ class World {
       restart: phase === "joined" && isUp && step("left", () => page.leave()),
       connect: phase === "left" && step("connected", () => page.connect()),
       request: phase === "connected" && page.link.connected && step("joining", () => page.startJoin()),
-      prompt: phase === "joining" && isUp && isLate && (() => page.prompt(this.pick(["membersOnly", "passwordRequired", "authRequired"]))),
+      prompt: phase === "joining" && isUp && isLate && step("prompted", () => this.prompt()),
+      pass: phase === "prompted" && isUp && step("joined", () => this.enterAsNewcomer()),
       admit: phase === "joining" && isUp && step("joined", () => page.finishJoin()),
       announce: phase === "joined" && isUp && (() => this.announce(isLate)),
       refuse: phase === "joining" && isUp && isLate && step("failed", () => page.failConference({ name: "conference.max_users" })),
@@ -63,6 +64,20 @@ class World {
   click(kind) {
     this.wishes[kind] = !this.page.shown().includes(kind);
     this.page.mute(kind, !this.wishes[kind]);
+  }
+
+  /** Nothing that was on before a prompt may be sent after it. */
+  async prompt() {
+    const name = this.pick(["membersOnly", "passwordRequired", "authRequired"]);
+    this.page.prompt(name);
+    this.wishes = {};
+    await this.page.run(name === "authRequired" ? 31_000 : 250);
+  }
+
+  enterAsNewcomer() {
+    this.trusted.push(this.page.conference);
+    this.page.finishJoin();
+    this.announce();
   }
 
   announce(hasLostRules) {

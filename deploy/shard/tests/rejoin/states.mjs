@@ -1,7 +1,9 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 
-import { Page, URL_OF_ROOM } from "./page.mjs";
+import { Page, ROOM, URL_OF_ROOM } from "./page.mjs";
+
+const TURNED_OFF = "The meeting was interrupted, and your microphone or camera was turned off";
 
 /** Asserts that the page has left its call for the application's screen, and whether the next page starts muted. */
 function assertEnded(page, isMuted = true) {
@@ -67,15 +69,96 @@ test("rejoin that fails ends in the application's screen", async () => {
   }
 });
 
-test("page waits at the application's prompts, with its capture stopped", async () => {
+/** Returns a page whose rejoin has met a prompt. */
+async function atPrompt(name, prepare) {
+  const page = new Page();
+  prepare?.(page);
+  await page.leave();
+  page.connect();
+  page.startJoin();
+  page.prompt(name);
+  await page.run();
+  return page;
+}
+
+test("page waits at the application's prompts with its capture stopped, and says so", async () => {
+  for (const [name, wait] of [["membersOnly", 0], ["passwordRequired", 0], ["authRequired", 31_000]]) {
+    const page = await atPrompt(name, (it) => it.start("screenshare"));
+    await page.run(wait);
+    assert.deepEqual([page.capturing(), page.notices()], ["", [TURNED_OFF]], name);
+
+    await page.run(200_000);
+    assert.equal(page.hasScreen(), false);
+  }
+});
+
+test("participant who is admitted at a prompt stays, as a newcomer whose devices are off", async () => {
   for (const name of ["membersOnly", "passwordRequired", "authRequired"]) {
+    const page = await atPrompt(name, (it) => (it.state.chat.messages = [{ message: "a" }]));
+    await page.run(name === "authRequired" ? 31_000 : 0);
+    page.finishJoin();
+    page.announce({ id: "r2" });
+    await page.run(20_000);
+    assert.deepEqual([page.hasScreen(), page.sent(), page.messages()], [false, "", []], name);
+
+    page.mute("audio", false);
+    await page.run();
+    assert.equal(page.sent(), "audio");
+  }
+});
+
+test("device that is turned on at a prompt stays on, unless everyone starts muted", async () => {
+  for (const startsMuted of [false, true]) {
+    const page = await atPrompt("passwordRequired");
+    page.mute("audio", false);
+    await page.run(60_000);
+    if (startsMuted) page.conference._updateStartMutedPolicy();
+    page.finishJoin();
+    await page.run();
+    assert.equal(page.sent(), startsMuted ? "" : "audio");
+  }
+});
+
+test("page that waits for a host for a moment keeps its devices, but only for its own meeting", async () => {
+  for (const id of ["r1", "next"]) {
+    const page = await atPrompt("authRequired");
+    await page.run(5000);
+    page.finishJoin();
+    page.announce({ id });
+    await page.run();
+
+    if (id === "r1") assert.equal(page.sent(), "audio,video");
+    else assertEnded(page);
+  }
+});
+
+test("rejoining page hangs up if the shard module reports the end of its own meeting", async () => {
+  for (const [report, hasEnded] of [[{ ids: "r2 r1" }, true], [{ ids: "r11 " }, false], [{ ids: "r1", from: `${ROOM}/eve` }, false]]) {
     const page = new Page();
     await page.leave();
     page.connect();
     page.startJoin();
-    page.prompt(name);
-    await page.run(200_000);
-    assert.deepEqual([page.hasScreen(), page.capturing(), page.notices()], [false, "", []]);
+    page.connection.receive("ended", report);
+    await page.run();
+
+    const expected = hasEnded ? ["The meeting has been terminated", "", []] : [undefined, "audio,video", ["Reconnecting…"]];
+    assert.deepEqual([page.hangupReason, page.capturing(), page.notices()], expected);
+    assert.equal(page.hasScreen(), false);
+  }
+
+  const newcomer = new Page();
+  newcomer.connection.receive("ended", { ids: "r1" });
+  assert.equal(newcomer.hasHungUp, undefined);
+});
+
+test("others see the hand as it is at the end of the move", async () => {
+  for (const [before, during, expected] of [[7, undefined, 7], [0, 8, 8], [7, 0, 0]]) {
+    const page = new Page();
+    page.raiseHand(before);
+    await page.leave();
+    if (during !== undefined) page.raiseHand(during);
+    page.join();
+    assert.equal(page.conference.presence.hand ?? 0, expected);
   }
 });
 
