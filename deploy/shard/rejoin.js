@@ -65,16 +65,11 @@ function formerAddress(id) {
   return last.conference.room.roomjid + '/' + FORMER_SENDER_PREFIX + String(id).slice(-8);
 }
 
-/** @param {any} message @returns {boolean} */
-function isUnderstood(message) {
-  return Object.keys(message).every(function (field) { return !message[field] || MESSAGE_FIELDS.indexOf(field) >= 0; });
-}
-
 /** @param {any} message @param {boolean} isRead @returns {void} */
 function addMessage(message, isRead) {
   if (message.lobbyChat || message.isModerated || message.isDeleted) return;
 
-  if (!isUnderstood(message)) {
+  if (Object.keys(message).some(function (field) { return message[field] && MESSAGE_FIELDS.indexOf(field) < 0; })) {
     return show('roompin-messages', { title: 'The meeting was interrupted, and some chat messages could not be kept' });
   }
 
@@ -171,26 +166,18 @@ function hasObjection(conference, activity) {
   });
 }
 
-/** @param {any} conference @param {Move} move @param {string} activity @returns {boolean} */
-function readStatements(conference, move, activity) {
+/** @param {any} conference @param {Move} move @param {'share' | 'recording'} activity @returns {boolean} */
+function hasConsent(conference, move, activity) {
   if (!move.awaited || hasObjection(conference, activity)) return false;
 
   /** @type {Record<string, any>} */
   var returned = Object.create(null);
-  conference.getParticipants().forEach(function (/** @type {any} */ it) { returned[statementOf(it)[0]] = it; });
+  conference.getParticipants().forEach(function (/** @type {any} */ it) { returned[formerId(it)] = it; });
 
   return move.awaited.every(function (awaited) {
     var participant = returned[awaited.id];
     return awaited.isModerator ? participant && participant.isModerator() : participant || activity === 'share';
   });
-}
-
-/**
- * Returns whether all who could have stopped the activity are back, and state that they have not.
- * @param {any} conference @param {Move} move @param {'share' | 'recording'} activity @returns {boolean}
- */
-function hasConsent(conference, move, activity) {
-  return guarded(readStatements)(conference, move, activity) === true;
 }
 
 /** @type {{ send?: any, id?: string, count: number, held: any[] }} */
@@ -406,7 +393,7 @@ function testBridge(test) {
 
   media.peer.getStats().then(function (/** @type {RTCStatsReport} */ statistics) {
     continueTest(test, readCounters(statistics));
-  }).catch(function () {});
+  }).catch(ignore);
 }
 
 /** @param {Test} test @param {any} conference @returns {void} */
@@ -422,7 +409,7 @@ function report(test, conference) {
 
   page.fetch(url).then(function (/** @type {Response} */ response) { return response.text(); }).then(function (/** @type {string} */ text) {
     if (text.trim() === 'moved' && !test.movedAt) test.movedAt = Date.now();
-  }).catch(function () {});
+  }).catch(ignore);
 }
 
 /** @param {Test} test @param {any} link @returns {void} */
@@ -497,7 +484,7 @@ function awaitConfirmation(conference, name, values) {
 
   conference.xmpp.connection.ping.ping(conference.room.roomjid + '/focus', function () {
     action.isHandled = true;
-  }, function () {}, WARNING_TTL);
+  }, ignore, WARNING_TTL);
 }
 
 /** @param {any} participant @param {string} kind Either `audio`, `video` or `desktop`. @returns {boolean} */
@@ -602,10 +589,9 @@ function leave(conference) {
 
   var rules = currentRules(conference), jid = conference.room.roomjid;
   var isVerified = !last.move, origin = last.move || { at: Date.now(), rules: rules && rules.id, wasWaiting: state.name === 'outside' };
+  var room = feature('base/conference'), password = room.locked === 'LOCKED_LOCALLY' && room.password;
 
-  /** @type {Move} */
-  var move = { jid: jid, at: origin.at, rules: origin.rules, wasWaiting: origin.wasWaiting, chat: feature('chat') };
-  move.password = feature('base/conference').locked === 'LOCKED_LOCALLY' && feature('base/conference').password;
+  var move = { jid: jid, at: origin.at, rules: origin.rules, wasWaiting: origin.wasWaiting, chat: feature('chat'), password: password };
   last.move = move;
   quiet.wasLocked = conference.room.locked;
   enter('rejoining');
@@ -693,23 +679,17 @@ function withButton(props, labelKey, action) {
   return Object.assign({ appearance: 'normal', customActionNameKey: [labelKey], customActionHandler: [handler] }, props);
 }
 
-/** @param {string} title @returns {void} */
-function warn(title) {
-  show('roompin', { title: title });
-}
-
 /** @param {string} uid @param {boolean} isWanted @param {object} props @returns {void} */
 function showWhile(uid, isWanted, props) {
-  var isShown = feature('notifications').notifications.some(function (/** @type {any} */ it) { return it.uid === uid; });
+  if (!isWanted) return hide(uid);
 
-  if (isWanted && !isShown) show(uid, props);
-  if (isShown && !isWanted) dispatch({ type: 'HIDE_NOTIFICATION', uid: uid });
+  if (!feature('notifications').notifications.some(function (/** @type {any} */ it) { return it.uid === uid; })) show(uid, props);
 }
 
-/** @param {string} titleKey @returns {void} */
-function hideByTitle(titleKey) {
+/** @param {string} name @returns {void} */
+function hide(name) {
   feature('notifications').notifications.forEach(function (/** @type {any} */ it) {
-    if (it.props.titleKey === titleKey) dispatch({ type: 'HIDE_NOTIFICATION', uid: it.uid });
+    if (it.uid === name || it.props.titleKey === name) dispatch({ type: 'HIDE_NOTIFICATION', uid: it.uid });
   });
 }
 
@@ -915,7 +895,7 @@ function watchRequests(conference) {
     var result = start.apply(conference, arguments);
     result.then(guarded(function (/** @type {any} */ session) {
       requests[kindOf(options)] = { options: options, conference: conference, id: session.getID() };
-    }), function () {});
+    }), ignore);
     return result;
   };
 }
@@ -966,7 +946,7 @@ function offerRestart(conference, kind) {
 /** @param {string} kind @returns {void} */
 function endRestart(kind) {
   delete restarts[kind];
-  showWhile('roompin-restart-' + kind, false, {});
+  hide('roompin-restart-' + kind);
 }
 
 /** @param {string} kind @param {Restart} restart @returns {void} */
@@ -987,7 +967,7 @@ function attemptRestart(kind, restart) {
   var delay = RETRY_DELAYS[restart.attempts++];
   restart.due = Infinity;
 
-  showWhile('roompin-restart-' + kind, false, {});
+  hide('roompin-restart-' + kind);
   requestRecorder(restart.conference, restart.request.options).then(function () {
     if (restarts[kind] === restart) endRestart(kind);
     if (isStopped(restart)) restart.conference.stopRecording(requests[kind].id);
@@ -1005,14 +985,14 @@ function advanceRestart(kind) {
   if (restart.due === Infinity) return;
   if (guarded(isStopped)(restart) !== false) return giveUpRestart(kind, restart);
 
-  ['.busyTitle', '.unavailableTitle', '.failedToStart'].forEach(function (key) { hideByTitle(kind + key); });
+  ['.busyTitle', '.unavailableTitle', '.failedToStart'].forEach(function (key) { hide(kind + key); });
 
   var notice = withButton({ titleKey: kind + '.pending', descriptionKey: 'dialog.sessionRestarted' }, 'dialog.Cancel',
     function () { endRestart(kind); });
   showWhile('roompin-restart-' + kind, true, notice);
   if (Date.now() < restart.due) return;
 
-  var isSafe = restart.move.verified === conference && hasConsent(conference, restart.move, 'recording');
+  var isSafe = restart.move.verified === conference && guarded(hasConsent)(conference, restart.move, 'recording');
   var hasFailed = isSafe ? !guarded(attemptRestart)(kind, restart) : Date.now() > restart.due + SETTLE_DELAY;
   if (hasFailed) giveUpRestart(kind, restart);
 }
@@ -1020,7 +1000,7 @@ function advanceRestart(kind) {
 /** @param {string} kind @returns {void} */
 function noteRunning(kind) {
   lastRunning[kind] = Date.now();
-  showWhile('roompin-' + kind, false, {});
+  hide('roompin-' + kind);
 }
 
 /** @returns {void} */
@@ -1053,7 +1033,7 @@ function resumeRecordings(conference, move) {
 
 var MARK = /( roompin-e2ee| roompin-rejoin| roompin-breakout| roompin-muted)?$/;
 
-var reload = { isInBreakoutRoom: false, wasEncrypted: false, awaitsEncryption: false };
+var reload = { isInBreakoutRoom: false, wasEncrypted: false };
 
 /** @param {string} reason @returns {void} */
 function markWindow(reason) {
@@ -1087,19 +1067,12 @@ function muteAfterReload() {
 }
 
 /** @returns {void} */
-function showEncryptionWarning() {
-  if (reload.wasEncrypted) setTimeout(guarded(warn), 0, 'End-to-end encryption is off until a moderator turns it on again');
+function warnOfLostEncryption() {
+  if (feature('e2ee').enabled) hide('roompin-e2ee');
+  if (!reload.wasEncrypted || !joinedConference()) return;
 
-  reload.awaitsEncryption = reload.wasEncrypted;
   reload.wasEncrypted = false;
-}
-
-/** @returns {void} */
-function hideEncryptionWarning() {
-  if (!reload.awaitsEncryption || !feature('e2ee').enabled) return;
-
-  reload.awaitsEncryption = false;
-  setTimeout(guarded(dispatch), 0, { type: 'HIDE_NOTIFICATION', uid: 'roompin' });
+  show('roompin-e2ee', { title: 'End-to-end encryption is off until a moderator turns it on again' });
 }
 
 var SESSION_TIMEOUT = 60000;
@@ -1237,7 +1210,7 @@ function releaseShare(move) {
 
   if (!conference || conference !== move.verified) return;
   if (hasObjection(conference, 'share')) return endShare();
-  if (awaitsBridge(conference) || !isAllowed(conference, 'screenshare') || !hasConsent(conference, move, 'share')) return;
+  if (awaitsBridge(conference) || !isAllowed(conference, 'screenshare') || !guarded(hasConsent)(conference, move, 'share')) return;
 
   if (!screen) ownTracks('screenshare').forEach(turnOff);
   withheld.share = undefined;
@@ -1262,7 +1235,7 @@ function watchShare() {
 
   if (ended.screen) guarded(offerShare)();
   else if (ended.sound) show('roompin-share', { title: 'The meeting was interrupted, and your audio is no longer shared' });
-  else if (sharedScreen()) showWhile('roompin-share', false, {});
+  else if (sharedScreen()) hide('roompin-share');
   ended.screen = ended.sound = false;
 }
 
@@ -1289,14 +1262,14 @@ function isOver() {
   return state.name === 'ended' || state.name === 'left';
 }
 
-/** @returns {any[]} */
-function errors() {
-  return [feature('base/connection').error, feature('base/conference').error].filter(Boolean);
+/** @param {(error: any) => boolean} matches @returns {boolean} */
+function hasError(matches) {
+  return [feature('base/connection').error, feature('base/conference').error].filter(Boolean).some(matches);
 }
 
 /** @returns {boolean} */
 function hasFatalError() {
-  return errors().some(function (error) { return FATAL_ERRORS.indexOf(error.name) >= 0; });
+  return hasError(function (error) { return FATAL_ERRORS.indexOf(error.name) >= 0; });
 }
 
 /** @returns {true} */
@@ -1348,7 +1321,7 @@ function handleExpiredToken() {
 
 /** @returns {boolean} */
 function isPrompting() {
-  return Boolean(feature('base/conference').membersOnly) || errors().some(function (error) { return error.recoverable; });
+  return Boolean(feature('base/conference').membersOnly) || hasError(function (error) { return error.recoverable; });
 }
 
 /** @param {Move} move @returns {State} */
@@ -1356,7 +1329,7 @@ function afterRejoining(move) {
   var room = feature('base/conference');
   if (room.membersOnly || room.passwordRequired || isPrompting() && Date.now() - move.at > RESTORE_TIMEOUT) return 'outside';
 
-  var hasFailed = errors().some(function (error) { return !error.recoverable && error.name !== 'conference.destroyed'; });
+  var hasFailed = hasError(function (error) { return !error.recoverable && error.name !== 'conference.destroyed'; });
   return hasFailed ? 'ended' : 'rejoining';
 }
 
@@ -1481,19 +1454,14 @@ function withholdTracks(conference) {
   if (last.move && !last.move.wasWaiting) conference._updateStartMutedPolicy = ignore;
 }
 
-/** @param {any} conference @returns {any[]} */
-function mediaSessions(conference) {
-  return [conference.jvbJingleSession, conference.p2pJingleSession].filter(Boolean);
-}
-
 /** @param {any} conference @param {any} track @returns {Promise<any> | undefined} */
 function addTrack(conference, track) {
   if (!conference.room || track.disposed || conference.getLocalTracks().indexOf(track) >= 0) return;
 
-  var earlier = mediaSessions(conference), isSecondVideo = track.videoType && conference.getLocalTracks('video').length;
+  var earlier = conference.getMediaSessions(), isSecondVideo = track.videoType && conference.getLocalTracks('video').length;
   return conference.addTrack(track).then(function () {
-    var missed = mediaSessions(conference).filter(function (session) { return earlier.indexOf(session) < 0; });
-    return page.Promise.all(missed.map(function (session) {
+    var missed = conference.getMediaSessions().filter(function (/** @type {any} */ session) { return earlier.indexOf(session) < 0; });
+    return page.Promise.all(missed.map(function (/** @type {any} */ session) {
       return isSecondVideo ? session.addTracks([track]) : session.replaceTrack(null, track);
     }));
   });
@@ -1570,7 +1538,7 @@ function releaseDevices() {
   });
   withheld.devices = undefined;
 
-  dispatch({ type: 'HIDE_NOTIFICATION', uid: 'asked-to-unmute' });
+  hide('asked-to-unmute');
 }
 
 /** @returns {void} */
@@ -1610,7 +1578,8 @@ function watchConference(conference) {
   if (last.move) arrive(conference, last.move);
 
   guarded(watchModerator)(conference, function () { objectTo('overlap'); });
-  [rememberRoom, watchRequests, showEncryptionWarning].forEach(function (step) { guarded(step)(conference); });
+  guarded(rememberRoom)(conference);
+  guarded(watchRequests)(conference);
 }
 
 /** @param {Element} message @returns {void} */
@@ -1649,9 +1618,8 @@ function watchConnection(connection) {
 /** @returns {void} */
 function update() {
   var conference = joinedConference(), joining = feature('base/conference').joining, link = feature('base/connection');
-  guarded(hideEncryptionWarning)();
 
-  if (quiet.until && quiet.wasLocked) guarded(hideByTitle)('notify.passwordSetRemotely');
+  if (quiet.until && quiet.wasLocked) guarded(hide)('notify.passwordSetRemotely');
 
   if (link.error && !isOver()) setTimeout(guarded(proceed), 0);
   if (link.connection && link.connection !== last.connection) {
@@ -1677,7 +1645,7 @@ setTimeout(function start() {
   guarded(update)();
 
   var steps = [watchClock, proceed, explainWait, explainLock, warnOfLostActions, watchMedia, watchSession, watchRecordings,
-    replaceStalledSocket, showArrivalsAndDepartures, releaseEvents];
+    replaceStalledSocket, showArrivalsAndDepartures, releaseEvents, warnOfLostEncryption];
   steps.forEach(function (step) { setInterval(guarded(step), 250); });
 });
 

@@ -16,11 +16,6 @@ function formerAddress(id) {
   return last.conference.room.roomjid + '/' + FORMER_SENDER_PREFIX + String(id).slice(-8);
 }
 
-/** @param {any} message @returns {boolean} */
-function isUnderstood(message) {
-  return Object.keys(message).every(function (field) { return !message[field] || MESSAGE_FIELDS.indexOf(field) >= 0; });
-}
-
 // The application asks before it sends an answer to a private message to everybody, but only if the sender is present
 // or a visitor.
 /** @param {any} message @param {boolean} isRead @returns {void} */
@@ -28,7 +23,7 @@ function addMessage(message, isRead) {
   // The application keeps the text of a message that a moderator has deleted.
   if (message.lobbyChat || message.isModerated || message.isDeleted) return;
 
-  if (!isUnderstood(message)) {
+  if (Object.keys(message).some(function (field) { return message[field] && MESSAGE_FIELDS.indexOf(field) < 0; })) {
     return show('roompin-messages', { title: 'The meeting was interrupted, and some chat messages could not be kept' });
   }
 

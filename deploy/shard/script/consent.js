@@ -1,7 +1,7 @@
 // Finds out whether anybody has tried to stop a share or a recording. Such a request can be lost in the failure that
 // causes a move, so each page that rejoins says in its first presence what it may have stopped.
 
-import { feature, guarded, last, missing } from './application.js';
+import { feature, last, missing } from './application.js';
 import { mayHaveStopped } from './moderation.js';
 /** @import { Move } from './application.js' */
 
@@ -68,24 +68,17 @@ export function hasObjection(conference, activity) {
   });
 }
 
-/** @param {any} conference @param {Move} move @param {string} activity @returns {boolean} */
-function readStatements(conference, move, activity) {
+// Returns whether all who could have stopped the activity are back, and state that they have not.
+/** @param {any} conference @param {Move} move @param {'share' | 'recording'} activity @returns {boolean} */
+export function hasConsent(conference, move, activity) {
   if (!move.awaited || hasObjection(conference, activity)) return false;
 
   /** @type {Record<string, any>} */
   const returned = Object.create(null);
-  conference.getParticipants().forEach(function (/** @type {any} */ it) { returned[statementOf(it)[0]] = it; });
+  conference.getParticipants().forEach(function (/** @type {any} */ it) { returned[formerId(it)] = it; });
 
   return move.awaited.every(function (awaited) {
     const participant = returned[awaited.id];
     return awaited.isModerator ? participant && participant.isModerator() : participant || activity === 'share';
   });
-}
-
-/**
- * Returns whether all who could have stopped the activity are back, and state that they have not.
- * @param {any} conference @param {Move} move @param {'share' | 'recording'} activity @returns {boolean}
- */
-export function hasConsent(conference, move, activity) {
-  return guarded(readStatements)(conference, move, activity) === true;
 }

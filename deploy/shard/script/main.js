@@ -8,10 +8,10 @@ import { watchKey } from './keyboard.js';
 import { watchMedia } from './media.js';
 import { warnOfLostActions, watchModerator } from './moderation.js';
 import { arrive, leave, resume, watchClock, watchHangup } from './move.js';
-import { explainLock, hideByTitle, noteLock, quiet, showArrivalsAndDepartures } from './notices.js';
+import { explainLock, hide, noteLock, quiet, showArrivalsAndDepartures } from './notices.js';
 import { watchOverlap } from './overlap.js';
 import { watchRecordings, watchRequests } from './recordings.js';
-import { hideEncryptionWarning, muteAfterReload, rememberRoom, showEncryptionWarning } from './reload.js';
+import { muteAfterReload, rememberRoom, warnOfLostEncryption } from './reload.js';
 import { readRules, replaceStalledSocket, startSession, watchSession } from './session.js';
 import { watchShare } from './sharing.js';
 import { advance, enter, explainWait, handleExpiredToken, isOver, state } from './states.js';
@@ -50,7 +50,8 @@ function watchConference(conference) {
   if (last.move) arrive(conference, last.move);
 
   guarded(watchModerator)(conference, function () { objectTo('overlap'); });
-  [rememberRoom, watchRequests, showEncryptionWarning].forEach(function (step) { guarded(step)(conference); });
+  guarded(rememberRoom)(conference);
+  guarded(watchRequests)(conference);
 }
 
 // Only a server component has an address without a user and a resource. An error echoes what the page has sent.
@@ -92,10 +93,9 @@ function watchConnection(connection) {
 /** @returns {void} */
 function update() {
   const conference = joinedConference(), joining = feature('base/conference').joining, link = feature('base/connection');
-  guarded(hideEncryptionWarning)();
 
   // The application takes the restored password for a new one.
-  if (quiet.until && quiet.wasLocked) guarded(hideByTitle)('notify.passwordSetRemotely');
+  if (quiet.until && quiet.wasLocked) guarded(hide)('notify.passwordSetRemotely');
 
   if (link.error && !isOver()) setTimeout(guarded(proceed), 0);
   if (link.connection && link.connection !== last.connection) {
@@ -121,6 +121,6 @@ setTimeout(function start() {
   guarded(update)();
 
   const steps = [watchClock, proceed, explainWait, explainLock, warnOfLostActions, watchMedia, watchSession, watchRecordings,
-    replaceStalledSocket, showArrivalsAndDepartures, releaseEvents];
+    replaceStalledSocket, showArrivalsAndDepartures, releaseEvents, warnOfLostEncryption];
   steps.forEach(function (step) { setInterval(guarded(step), 250); });
 });

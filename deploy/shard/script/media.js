@@ -3,7 +3,7 @@
 // Media also stop when everybody mutes, or the only speaker loses their network. So the page reports only if the bridge
 // fails to respond to it too.
 
-import { guarded, joinedConference, page } from './application.js';
+import { guarded, ignore, joinedConference, page } from './application.js';
 import { currentRules, withoutOwnParameters } from './session.js';
 
 // Milliseconds without a packet after which the bridge is tested, and that it has to respond.
@@ -81,7 +81,7 @@ function testBridge(test) {
 
   media.peer.getStats().then(function (/** @type {RTCStatsReport} */ statistics) {
     continueTest(test, readCounters(statistics));
-  }).catch(function () {});
+  }).catch(ignore);
 }
 
 /** @param {Test} test @param {any} conference @returns {void} */
@@ -97,7 +97,7 @@ function report(test, conference) {
 
   page.fetch(url).then(function (/** @type {Response} */ response) { return response.text(); }).then(function (/** @type {string} */ text) {
     if (text.trim() === 'moved' && !test.movedAt) test.movedAt = Date.now();
-  }).catch(function () {});
+  }).catch(ignore);
 }
 
 // The page's replica may have vanished with the shard, which the application would notice after half a minute. It then

@@ -1,6 +1,6 @@
 // Warns a moderator whose action may have been lost in a failure of the shard. The application only logs that.
 
-import { feature, guarded, joinedConference, last } from './application.js';
+import { feature, guarded, ignore, joinedConference, last } from './application.js';
 import { showWhile } from './notices.js';
 
 // The methods of a conference that take something away from its participants, or protect the room.
@@ -43,7 +43,7 @@ function awaitConfirmation(conference, name, values) {
 
   conference.xmpp.connection.ping.ping(conference.room.roomjid + '/focus', function () {
     action.isHandled = true;
-  }, function () {}, WARNING_TTL);
+  }, ignore, WARNING_TTL);
 }
 
 /** @param {any} participant @param {string} kind Either `audio`, `video` or `desktop`. @returns {boolean} */

@@ -55,10 +55,9 @@ export function leave(conference) {
   // A room that has not been verified does not count.
   const rules = currentRules(conference), jid = conference.room.roomjid;
   const isVerified = !last.move, origin = last.move || { at: Date.now(), rules: rules && rules.id, wasWaiting: state.name === 'outside' };
+  const room = feature('base/conference'), password = room.locked === 'LOCKED_LOCALLY' && room.password;
 
-  /** @type {Move} */
-  const move = { jid: jid, at: origin.at, rules: origin.rules, wasWaiting: origin.wasWaiting, chat: feature('chat') };
-  move.password = feature('base/conference').locked === 'LOCKED_LOCALLY' && feature('base/conference').password;
+  const move = { jid: jid, at: origin.at, rules: origin.rules, wasWaiting: origin.wasWaiting, chat: feature('chat'), password: password };
   last.move = move;
   quiet.wasLocked = conference.room.locked;
   enter('rejoining');

@@ -27,24 +27,19 @@ export function withButton(props, labelKey, action) {
   return Object.assign({ appearance: 'normal', customActionNameKey: [labelKey], customActionHandler: [handler] }, props);
 }
 
-/** @param {string} title @returns {void} */
-export function warn(title) {
-  show('roompin', { title: title });
-}
-
 // The application clears its notifications whenever the conference changes.
 /** @param {string} uid @param {boolean} isWanted @param {object} props @returns {void} */
 export function showWhile(uid, isWanted, props) {
-  const isShown = feature('notifications').notifications.some(function (/** @type {any} */ it) { return it.uid === uid; });
+  if (!isWanted) return hide(uid);
 
-  if (isWanted && !isShown) show(uid, props);
-  if (isShown && !isWanted) dispatch({ type: 'HIDE_NOTIFICATION', uid: uid });
+  if (!feature('notifications').notifications.some(function (/** @type {any} */ it) { return it.uid === uid; })) show(uid, props);
 }
 
-/** @param {string} titleKey @returns {void} */
-export function hideByTitle(titleKey) {
+// The name is a notice's ID, or the key of its title.
+/** @param {string} name @returns {void} */
+export function hide(name) {
   feature('notifications').notifications.forEach(function (/** @type {any} */ it) {
-    if (it.props.titleKey === titleKey) dispatch({ type: 'HIDE_NOTIFICATION', uid: it.uid });
+    if (it.uid === name || it.props.titleKey === name) dispatch({ type: 'HIDE_NOTIFICATION', uid: it.uid });
   });
 }
 

@@ -1,9 +1,9 @@
 // Keeps recorders out of a moved room, and requests a new one. The request, with a stream's key, stays in the page of
 // whoever has made it.
 
-import { SETTLE_DELAY, feature, guarded, joinedConference } from './application.js';
+import { SETTLE_DELAY, feature, guarded, ignore, joinedConference } from './application.js';
 import { hasConsent, hasObjection } from './consent.js';
-import { hideByTitle, show, showWhile, withButton } from './notices.js';
+import { hide, show, showWhile, withButton } from './notices.js';
 /** @import { Move } from './application.js' */
 
 // Milliseconds before each repetition of a refused request. The recorder may still be busy with the first part, and
@@ -45,7 +45,7 @@ export function watchRequests(conference) {
     const result = start.apply(conference, arguments);
     result.then(guarded(function (/** @type {any} */ session) {
       requests[kindOf(options)] = { options: options, conference: conference, id: session.getID() };
-    }), function () {});
+    }), ignore);
     return result;
   };
 }
@@ -100,7 +100,7 @@ function offerRestart(conference, kind) {
 /** @param {string} kind @returns {void} */
 function endRestart(kind) {
   delete restarts[kind];
-  showWhile('roompin-restart-' + kind, false, {});
+  hide('roompin-restart-' + kind);
 }
 
 /** @param {string} kind @param {Restart} restart @returns {void} */
@@ -122,7 +122,7 @@ function attemptRestart(kind, restart) {
   restart.due = Infinity;
 
   // A request that is under way cannot be cancelled, only stopped afterwards.
-  showWhile('roompin-restart-' + kind, false, {});
+  hide('roompin-restart-' + kind);
   requestRecorder(restart.conference, restart.request.options).then(function () {
     if (restarts[kind] === restart) endRestart(kind);
     if (isStopped(restart)) restart.conference.stopRecording(requests[kind].id);
@@ -141,14 +141,14 @@ function advanceRestart(kind) {
   if (guarded(isStopped)(restart) !== false) return giveUpRestart(kind, restart);
 
   // The application's notices about a refusal would stay after a later request has succeeded.
-  ['.busyTitle', '.unavailableTitle', '.failedToStart'].forEach(function (key) { hideByTitle(kind + key); });
+  ['.busyTitle', '.unavailableTitle', '.failedToStart'].forEach(function (key) { hide(kind + key); });
 
   const notice = withButton({ titleKey: kind + '.pending', descriptionKey: 'dialog.sessionRestarted' }, 'dialog.Cancel',
     function () { endRestart(kind); });
   showWhile('roompin-restart-' + kind, true, notice);
   if (Date.now() < restart.due) return;
 
-  const isSafe = restart.move.verified === conference && hasConsent(conference, restart.move, 'recording');
+  const isSafe = restart.move.verified === conference && guarded(hasConsent)(conference, restart.move, 'recording');
   const hasFailed = isSafe ? !guarded(attemptRestart)(kind, restart) : Date.now() > restart.due + SETTLE_DELAY;
   if (hasFailed) giveUpRestart(kind, restart);
 }
@@ -156,7 +156,7 @@ function advanceRestart(kind) {
 /** @param {string} kind @returns {void} */
 function noteRunning(kind) {
   lastRunning[kind] = Date.now();
-  showWhile('roompin-' + kind, false, {});
+  hide('roompin-' + kind);
 }
 
 /** @returns {void} */

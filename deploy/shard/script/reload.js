@@ -1,14 +1,14 @@
 // Tells the next page to start muted, if a reload would take a protection away.
 
-import { dispatch, feature, guarded, last, missing } from './application.js';
-import { warn } from './notices.js';
+import { feature, joinedConference, last, missing } from './application.js';
+import { hide, show } from './notices.js';
 
 // The window's name says why the next page must start muted. It survives a reload even if storage is blocked.
 // The proxy recognises the script by the first of these texts.
 const MARK = /( roompin-e2ee| roompin-rejoin| roompin-breakout| roompin-muted)?$/;
 
 // What a reload would take from the current conference, and what the last reload has taken.
-const reload = { isInBreakoutRoom: false, wasEncrypted: false, awaitsEncryption: false };
+const reload = { isInBreakoutRoom: false, wasEncrypted: false };
 
 /** @param {string} reason @returns {void} */
 export function markWindow(reason) {
@@ -43,17 +43,10 @@ export function muteAfterReload() {
 }
 
 /** @returns {void} */
-export function showEncryptionWarning() {
-  if (reload.wasEncrypted) setTimeout(guarded(warn), 0, 'End-to-end encryption is off until a moderator turns it on again');
+export function warnOfLostEncryption() {
+  if (feature('e2ee').enabled) hide('roompin-e2ee');
+  if (!reload.wasEncrypted || !joinedConference()) return;
 
-  reload.awaitsEncryption = reload.wasEncrypted;
   reload.wasEncrypted = false;
-}
-
-/** @returns {void} */
-export function hideEncryptionWarning() {
-  if (!reload.awaitsEncryption || !feature('e2ee').enabled) return;
-
-  reload.awaitsEncryption = false;
-  setTimeout(guarded(dispatch), 0, { type: 'HIDE_NOTIFICATION', uid: 'roompin' });
+  show('roompin-e2ee', { title: 'End-to-end encryption is off until a moderator turns it on again' });
 }

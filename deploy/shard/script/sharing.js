@@ -2,7 +2,7 @@
 
 import { RESTORE_TIMEOUT, SETTLE_DELAY, dispatch, feature, guarded, ignore, joinedConference, last } from './application.js';
 import { hasConsent, hasObjection } from './consent.js';
-import { show, showWhile, withButton } from './notices.js';
+import { hide, show, withButton } from './notices.js';
 import { awaitsBridge, isAllowed, ownTracks, releaseDevices, sendTrack, sharedSound, stopTrack, turnOff, withheld } from './tracks.js';
 /** @import { Move } from './application.js' */
 
@@ -47,7 +47,7 @@ function releaseShare(move) {
 
   if (!conference || conference !== move.verified) return;
   if (hasObjection(conference, 'share')) return endShare();
-  if (awaitsBridge(conference) || !isAllowed(conference, 'screenshare') || !hasConsent(conference, move, 'share')) return;
+  if (awaitsBridge(conference) || !isAllowed(conference, 'screenshare') || !guarded(hasConsent)(conference, move, 'share')) return;
 
   if (!screen) ownTracks('screenshare').forEach(turnOff);
   withheld.share = undefined;
@@ -73,6 +73,6 @@ export function watchShare() {
 
   if (ended.screen) guarded(offerShare)();
   else if (ended.sound) show('roompin-share', { title: 'The meeting was interrupted, and your audio is no longer shared' });
-  else if (sharedScreen()) showWhile('roompin-share', false, {});
+  else if (sharedScreen()) hide('roompin-share');
   ended.screen = ended.sound = false;
 }

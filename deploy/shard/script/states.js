@@ -42,14 +42,14 @@ export function isOver() {
   return state.name === 'ended' || state.name === 'left';
 }
 
-/** @returns {any[]} */
-function errors() {
-  return [feature('base/connection').error, feature('base/conference').error].filter(Boolean);
+/** @param {(error: any) => boolean} matches @returns {boolean} */
+function hasError(matches) {
+  return [feature('base/connection').error, feature('base/conference').error].filter(Boolean).some(matches);
 }
 
 /** @returns {boolean} */
 function hasFatalError() {
-  return errors().some(function (error) { return FATAL_ERRORS.indexOf(error.name) >= 0; });
+  return hasError(function (error) { return FATAL_ERRORS.indexOf(error.name) >= 0; });
 }
 
 /** @returns {true} */
@@ -106,7 +106,7 @@ export function handleExpiredToken() {
 // The application asks for a password or a login, or waits for a host or a moderator.
 /** @returns {boolean} */
 export function isPrompting() {
-  return Boolean(feature('base/conference').membersOnly) || errors().some(function (error) { return error.recoverable; });
+  return Boolean(feature('base/conference').membersOnly) || hasError(function (error) { return error.recoverable; });
 }
 
 // A seat passes the lobby and the password, so a page that meets either is a newcomer. A page with a seat may have to
@@ -117,7 +117,7 @@ function afterRejoining(move) {
   if (room.membersOnly || room.passwordRequired || isPrompting() && Date.now() - move.at > RESTORE_TIMEOUT) return 'outside';
 
   // The request to rejoin is an error too.
-  const hasFailed = errors().some(function (error) { return !error.recoverable && error.name !== 'conference.destroyed'; });
+  const hasFailed = hasError(function (error) { return !error.recoverable && error.name !== 'conference.destroyed'; });
   return hasFailed ? 'ended' : 'rejoining';
 }
 

@@ -2,7 +2,7 @@
 // The buttons and the iframe API therefore go on showing and controlling what is sent, or is about to be.
 
 import { RESTORE_TIMEOUT, SETTLE_DELAY, dispatch, feature, guarded, ignore, joinedConference, last, page } from './application.js';
-import { showWhile } from './notices.js';
+import { hide, showWhile } from './notices.js';
 /** @import { Move } from './application.js' */
 
 // The application's name of each medium under moderation, by the type of its track.
@@ -90,20 +90,15 @@ export function withholdTracks(conference) {
   if (last.move && !last.move.wasWaiting) conference._updateStartMutedPolicy = ignore;
 }
 
-/** @param {any} conference @returns {any[]} */
-function mediaSessions(conference) {
-  return [conference.jvbJingleSession, conference.p2pJingleSession].filter(Boolean);
-}
-
 // The library overlooks a session that starts while it is adding the track.
 /** @param {any} conference @param {any} track @returns {Promise<any> | undefined} */
 function addTrack(conference, track) {
   if (!conference.room || track.disposed || conference.getLocalTracks().indexOf(track) >= 0) return;
 
-  const earlier = mediaSessions(conference), isSecondVideo = track.videoType && conference.getLocalTracks('video').length;
+  const earlier = conference.getMediaSessions(), isSecondVideo = track.videoType && conference.getLocalTracks('video').length;
   return conference.addTrack(track).then(function () {
-    const missed = mediaSessions(conference).filter(function (session) { return earlier.indexOf(session) < 0; });
-    return page.Promise.all(missed.map(function (session) {
+    const missed = conference.getMediaSessions().filter(function (/** @type {any} */ session) { return earlier.indexOf(session) < 0; });
+    return page.Promise.all(missed.map(function (/** @type {any} */ session) {
       return isSecondVideo ? session.addTracks([track]) : session.replaceTrack(null, track);
     }));
   });
@@ -187,7 +182,7 @@ export function releaseDevices() {
   withheld.devices = undefined;
 
   // The application shows a restored approval as a moderator's new request to unmute.
-  dispatch({ type: 'HIDE_NOTIFICATION', uid: 'asked-to-unmute' });
+  hide('asked-to-unmute');
 }
 
 // Until the page is in the room, the application may clear the notice.

@@ -58,6 +58,10 @@ export class Conference {
   getParticipants = () => [];
   getLocalTracks = (type) => this.tracks.filter((track) => !type || Boolean(track.videoType) === (type === "video"));
 
+  getMediaSessions() {
+    return [this.jvbJingleSession, this.p2pJingleSession].filter(Boolean);
+  }
+
   addTrack(track) {
     return this.replaceTrack(null, track);
   }

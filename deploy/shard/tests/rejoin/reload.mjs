@@ -18,18 +18,18 @@ test("page that reloads out of a breakout room or an encrypted meeting starts mu
     before.wait(500);
 
     const page = new Page({ name: before.window.name });
+    page.wait(250);
     assert.deepEqual([page.window.location.href, page.window.name, page.notices()], [URL_OF_ROOM + fragment, "frame", notices]);
   }
 });
 
 test("warning about encryption stays until it is on again", () => {
   const page = new Page({ name: " roompin-e2ee" });
-  page.update();
+  page.wait(1000);
   assert.equal(page.notices().length, 1);
 
   page.state.e2ee.enabled = true;
-  page.update();
-  page.runTimers();
+  page.wait(250);
   assert.deepEqual(page.notices(), []);
 });
 
