@@ -10,7 +10,6 @@ var RESTORE_TIMEOUT = 30000;
 var SETTLE_DELAY = 10000;
 
 /**
- * What the page had when it was asked to rejoin. `verified` is the new conference, if its rules were confirmed in time.
  * @typedef {{ jid: string, at: number, rules?: string, wasWaiting: boolean, chat: any, password?: string,
  *   wasRecordingLocally?: boolean, recordings?: string[],
  *   awaited?: { id: string, isModerator: boolean }[], returnedAt?: number, verified?: any }} Move
@@ -22,10 +21,7 @@ var last = {};
 /** @type {Record<string, boolean>} */
 var missing = {};
 
-/**
- * Returns a function that never throws, because the application calls it in the middle of its own work.
- * @param {Function} step @returns {(...values: any[]) => any}
- */
+/** @param {Function} step @returns {(...values: any[]) => any} */
 function guarded(step) {
   return function () {
     try {
@@ -336,7 +332,6 @@ var MAX_REPORT_INTERVAL = 4000;
 var REQUEST_TIMEOUT = 1000;
 
 /**
- * The counters of the connection at the start of a test, and the time at which the bridge was sent a request.
  * @typedef {{ received: number, requests: number }} Counters
  * @typedef {{ start?: Counters, askedAt?: number, isLost?: boolean, isOver?: boolean, movedAt?: number }} Test
  */
@@ -458,10 +453,7 @@ var CONFIRMATION_TIMEOUT = 2000;
 var WARNING_TTL = 10000;
 var OFFLINE_TIMEOUT = 150000;
 
-/**
- * `isHandled` tells whether the server has handled the action. `mute` has the arguments of a request to mute.
- * @typedef {{ at: number, conference: any, isHandled?: boolean, mute?: { id: string, kind: string } }} Action
- */
+/** @typedef {{ at: number, conference: any, isHandled?: boolean, mute?: { id: string, kind: string } }} Action */
 
 /** @type {{ unconfirmed: Action[], interruptedAt: number, lostIn?: any, stop?: { at: number, sessions: string[] } }} */
 var actions = { unconfirmed: [], interruptedAt: 0 };
@@ -740,8 +732,6 @@ var MIN_REJOIN_TIME = 500;
 var CHECK_INTERVAL = 50;
 
 /**
- * `voices` has the elements that play the old call, each with its participant's former ID. The page knows of everything
- * that has happened in the meeting until `knownUntil`.
  * @typedef {{ move: Move, peer: RTCPeerConnection, voices: { id: string, element: HTMLAudioElement }[], timer: number,
  *   knownUntil: number, pingedAt: number }} Overlap
  */
@@ -865,7 +855,6 @@ var RETRY_DELAYS = [7000, 14000, 21000, 21000, 21000];
 var FIRST_DELAY = 2000;
 
 /**
- * A request for a recorder, and the ID of its session.
  * @typedef {{ options: any, conference: any, id: string }} Request
  * @typedef {{ request: Request, move: Move, conference: any, due: number, attempts: number }} Restart
  */
@@ -1079,10 +1068,7 @@ var SESSION_TIMEOUT = 60000;
 var RETRY_TIMEOUT = 45000;
 var OPEN_TIMEOUTS = [4000, 4000, 8000, 16000];
 
-/**
- * `earlier` has the IDs of the rules that these continue. A guest in the lobby has no seat.
- * @typedef {{ id: string, earlier: string[], room: string, seat: string, isWaiting: boolean }} Rules
- */
+/** @typedef {{ id: string, earlier: string[], room: string, seat: string, isWaiting: boolean }} Rules */
 
 /** @type {{ rules?: Rules, heardAt: number, wasEncrypted: boolean }} */
 var session = { heardAt: 0, wasEncrypted: false };

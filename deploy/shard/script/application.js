@@ -8,8 +8,8 @@ export const RESTORE_TIMEOUT = 30000;
 // Milliseconds after a rejoin in which the others return, and within which a recording may seem to end before a move.
 export const SETTLE_DELAY = 10000;
 
+// What the page had when it was asked to rejoin. `verified` is the new conference, if its rules were confirmed in time.
 /**
- * What the page had when it was asked to rejoin. `verified` is the new conference, if its rules were confirmed in time.
  * @typedef {{ jid: string, at: number, rules?: string, wasWaiting: boolean, chat: any, password?: string,
  *   wasRecordingLocally?: boolean, recordings?: string[],
  *   awaited?: { id: string, isModerator: boolean }[], returnedAt?: number, verified?: any }} Move
@@ -23,10 +23,8 @@ export const last = {};
 /** @type {Record<string, boolean>} */
 export const missing = {};
 
-/**
- * Returns a function that never throws, because the application calls it in the middle of its own work.
- * @param {Function} step @returns {(...values: any[]) => any}
- */
+// Returns a function that never throws, because the application calls it in the middle of its own work.
+/** @param {Function} step @returns {(...values: any[]) => any} */
 export function guarded(step) {
   return function () {
     try {

@@ -19,8 +19,8 @@ const MAX_REPORT_INTERVAL = 4000;
 // Milliseconds within which the proxy asks a connected page to rejoin its moved room.
 const REQUEST_TIMEOUT = 1000;
 
+// The counters of the connection at the start of a test, and the time at which the bridge was sent a request.
 /**
- * The counters of the connection at the start of a test, and the time at which the bridge was sent a request.
  * @typedef {{ received: number, requests: number }} Counters
  * @typedef {{ start?: Counters, askedAt?: number, isLost?: boolean, isOver?: boolean, movedAt?: number }} Test
  */

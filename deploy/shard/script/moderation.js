@@ -13,10 +13,8 @@ const WARNING_TTL = 10000;
 // Milliseconds for which a participant can be offline without leaving the room, and so miss the end of a recording.
 const OFFLINE_TIMEOUT = 150000;
 
-/**
- * `isHandled` tells whether the server has handled the action. `mute` has the arguments of a request to mute.
- * @typedef {{ at: number, conference: any, isHandled?: boolean, mute?: { id: string, kind: string } }} Action
- */
+// `isHandled` tells whether the server has handled the action. `mute` has the arguments of a request to mute.
+/** @typedef {{ at: number, conference: any, isHandled?: boolean, mute?: { id: string, kind: string } }} Action */
 
 // The actions that have no confirmation, and the last time at which the meeting was interrupted. `lostIn` is the last
 // conference in which an action was never confirmed. `stop` has the recordings that the page knew when it last stopped one.

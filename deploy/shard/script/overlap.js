@@ -17,9 +17,9 @@ const PING_INTERVAL = 500;
 const MIN_REJOIN_TIME = 500;
 const CHECK_INTERVAL = 50;
 
+// `voices` has the elements that play the old call, each with its participant's former ID. The page knows of everything
+// that has happened in the meeting until `knownUntil`.
 /**
- * `voices` has the elements that play the old call, each with its participant's former ID. The page knows of everything
- * that has happened in the meeting until `knownUntil`.
  * @typedef {{ move: Move, peer: RTCPeerConnection, voices: { id: string, element: HTMLAudioElement }[], timer: number,
  *   knownUntil: number, pingedAt: number }} Overlap
  */

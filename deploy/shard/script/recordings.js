@@ -12,8 +12,8 @@ const RETRY_DELAYS = [7000, 14000, 21000, 21000, 21000];
 // Milliseconds after the rejoin in which the participant can cancel the first request.
 const FIRST_DELAY = 2000;
 
+// A request for a recorder, and the ID of its session.
 /**
- * A request for a recorder, and the ID of its session.
  * @typedef {{ options: any, conference: any, id: string }} Request
  * @typedef {{ request: Request, move: Move, conference: any, due: number, attempts: number }} Restart
  */

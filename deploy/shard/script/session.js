@@ -10,10 +10,8 @@ const RETRY_TIMEOUT = 45000;
 // Milliseconds after which each of the first attempts to open a WebSocket is repeated. They grow, as a shard may be slow.
 const OPEN_TIMEOUTS = [4000, 4000, 8000, 16000];
 
-/**
- * `earlier` has the IDs of the rules that these continue. A guest in the lobby has no seat.
- * @typedef {{ id: string, earlier: string[], room: string, seat: string, isWaiting: boolean }} Rules
- */
+// `earlier` has the IDs of the rules that these continue. A guest in the lobby has no seat.
+/** @typedef {{ id: string, earlier: string[], room: string, seat: string, isWaiting: boolean }} Rules */
 
 // The shard module's last announcement, the last time at which the server was heard, and whether anybody has used
 // end-to-end encryption.
