@@ -701,12 +701,6 @@ function showArrivalsAndDepartures() {
   page.interfaceConfig.DISABLE_JOIN_LEAVE_NOTIFICATIONS = quiet.setting;
 }
 
-/** @param {boolean} isWanted @returns {void} */
-function showReconnecting(isWanted) {
-  var isEnglish = /^(en|$)/.test(window.document.documentElement.lang);
-  showWhile('roompin-reconnecting', isWanted, isEnglish ? { title: 'Reconnecting\u2026' } : { titleKey: 'connection.CONNECTING' });
-}
-
 /** @param {number} seconds @returns {void} */
 function noteLock(seconds) {
   lock.from = Date.now() + NOTICE_DELAY;
@@ -780,13 +774,6 @@ function mayContinue(current) {
   return true;
 }
 
-/** @returns {MediaStreamTrack | undefined} */
-function openMicrophone() {
-  var entry = ownTracks('audio')[0];
-  var isOpen = entry && !entry.muted && !feature('base/media').audio.muted && !sharedSound();
-  return isOpen ? entry.jitsiTrack.getTrack() : undefined;
-}
-
 /** @param {any} conference @returns {string[]} */
 function heardOnNewCall(conference) {
   var session = conference && conference.getActiveMediaSession();
@@ -803,7 +790,8 @@ function heardOnNewCall(conference) {
 function continueOverlap(current) {
   if (!mayContinue(current)) return false;
 
-  var microphone = openMicrophone();
+  var entry = ownTracks('audio')[0], isOpen = entry && !entry.muted && !feature('base/media').audio.muted && !sharedSound();
+  var microphone = isOpen && entry.jitsiTrack.getTrack();
   current.peer.getSenders().forEach(function (sender) {
     if (sender.track && sender.track !== microphone) sender.replaceTrack(null).catch(guarded(endOverlap));
   });
@@ -1339,8 +1327,8 @@ function nextState() {
   return conference && !conference.xmpp.connection.connected ? 'interrupted' : 'meeting';
 }
 
-/** @param {(move: Move) => void} resume Called when a move has ended. @returns {void} */
-function advance(resume) {
+/** @returns {void} */
+function advance() {
   if (state.name === 'ended') return stayEnded();
   if (state.name === 'outside' || state.name === 'left') return;
 
@@ -1353,14 +1341,15 @@ function advance(resume) {
   if (next === 'outside' && move && !move.wasWaiting) stopCapture();
   enter(next);
   last.move = undefined;
-  if (move) resume(move);
+  if (move) guarded(resume)(move);
 }
 
 /** @returns {void} */
 function explainWait() {
   var isLasting = state.name === 'interrupted' && Date.now() - state.since > NOTICE_DELAY;
   var isMoving = state.name === 'verifying' || state.name === 'rejoining' && !isPrompting();
-  showReconnecting((isLasting || isMoving) && !feature('base/config').iAmRecorder);
+  var text = /^(en|$)/.test(window.document.documentElement.lang) ? { title: 'Reconnecting\u2026' } : { titleKey: 'connection.CONNECTING' };
+  showWhile('roompin-reconnecting', (isLasting || isMoving) && !feature('base/config').iAmRecorder, text);
 }
 
 /** @type {Record<string, string>} */
@@ -1535,7 +1524,7 @@ function reportLostDevice() {
 
 /** @returns {void} */
 function proceed() {
-  advance(guarded(resume));
+  advance();
   if (isOver()) return;
 
   guarded(releaseDevices)();

@@ -7,7 +7,7 @@ import { declareAbilities } from './internals.js';
 import { watchKey } from './keyboard.js';
 import { watchMedia } from './media.js';
 import { warnOfLostActions, watchModerator } from './moderation.js';
-import { arrive, leave, resume, watchClock, watchHangup } from './move.js';
+import { arrive, leave, watchClock, watchHangup } from './move.js';
 import { explainLock, hide, noteLock, quiet, showArrivalsAndDepartures } from './notices.js';
 import { watchOverlap } from './overlap.js';
 import { watchRecordings, watchRequests } from './recordings.js';
@@ -20,7 +20,7 @@ import { releaseDevices, reportLostDevice, withheld, withholdTracks } from './tr
 // Nothing is released unless the state is current.
 /** @returns {void} */
 function proceed() {
-  advance(guarded(resume));
+  advance();
   if (isOver()) return;
 
   guarded(releaseDevices)();

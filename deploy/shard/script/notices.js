@@ -59,12 +59,6 @@ export function showArrivalsAndDepartures() {
   page.interfaceConfig.DISABLE_JOIN_LEAVE_NOTIFICATIONS = quiet.setting;
 }
 
-/** @param {boolean} isWanted @returns {void} */
-export function showReconnecting(isWanted) {
-  const isEnglish = /^(en|$)/.test(window.document.documentElement.lang);
-  showWhile('roompin-reconnecting', isWanted, isEnglish ? { title: 'Reconnecting\u2026' } : { titleKey: 'connection.CONNECTING' });
-}
-
 // Zero means that the meeting has resumed.
 /** @param {number} seconds @returns {void} */
 export function noteLock(seconds) {

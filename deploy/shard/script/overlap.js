@@ -71,14 +71,6 @@ function mayContinue(current) {
   return true;
 }
 
-// The sound of a share is mixed into the microphone's track.
-/** @returns {MediaStreamTrack | undefined} */
-function openMicrophone() {
-  const entry = ownTracks('audio')[0];
-  const isOpen = entry && !entry.muted && !feature('base/media').audio.muted && !sharedSound();
-  return isOpen ? entry.jitsiTrack.getTrack() : undefined;
-}
-
 /** @param {any} conference @returns {string[]} */
 function heardOnNewCall(conference) {
   const session = conference && conference.getActiveMediaSession();
@@ -95,7 +87,9 @@ function heardOnNewCall(conference) {
 function continueOverlap(current) {
   if (!mayContinue(current)) return false;
 
-  const microphone = openMicrophone();
+  // The sound of a share is mixed into the microphone's track.
+  const entry = ownTracks('audio')[0], isOpen = entry && !entry.muted && !feature('base/media').audio.muted && !sharedSound();
+  const microphone = isOpen && entry.jitsiTrack.getTrack();
   current.peer.getSenders().forEach(function (sender) {
     if (sender.track && sender.track !== microphone) sender.replaceTrack(null).catch(guarded(endOverlap));
   });

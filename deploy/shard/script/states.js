@@ -9,7 +9,8 @@
 //   left         after hanging up during a move
 
 import { RESTORE_TIMEOUT, dispatch, feature, guarded, joinedConference, last } from './application.js';
-import { NOTICE_DELAY, showReconnecting } from './notices.js';
+import { resume } from './move.js';
+import { NOTICE_DELAY, showWhile } from './notices.js';
 import { closeRecorder } from './recordings.js';
 import { markWindow, prepareReload } from './reload.js';
 import { currentRules } from './session.js';
@@ -142,8 +143,8 @@ function nextState() {
   return conference && !conference.xmpp.connection.connected ? 'interrupted' : 'meeting';
 }
 
-/** @param {(move: Move) => void} resume Called when a move has ended. @returns {void} */
-export function advance(resume) {
+/** @returns {void} */
+export function advance() {
   if (state.name === 'ended') return stayEnded();
   if (state.name === 'outside' || state.name === 'left') return;
 
@@ -157,12 +158,13 @@ export function advance(resume) {
   if (next === 'outside' && move && !move.wasWaiting) stopCapture();
   enter(next);
   last.move = undefined;
-  if (move) resume(move);
+  if (move) guarded(resume)(move);
 }
 
 /** @returns {void} */
 export function explainWait() {
   const isLasting = state.name === 'interrupted' && Date.now() - state.since > NOTICE_DELAY;
   const isMoving = state.name === 'verifying' || state.name === 'rejoining' && !isPrompting();
-  showReconnecting((isLasting || isMoving) && !feature('base/config').iAmRecorder);
+  const text = /^(en|$)/.test(window.document.documentElement.lang) ? { title: 'Reconnecting\u2026' } : { titleKey: 'connection.CONNECTING' };
+  showWhile('roompin-reconnecting', (isLasting || isMoving) && !feature('base/config').iAmRecorder, text);
 }
