@@ -78,7 +78,7 @@ scenario("sound continues through a move, and the first answer has the microphon
   await ann.until((state) => state.seesCamera && state.hearsOldCall === "");
   assert.equal((await bob.state()).firstAnswer, "audio,video");
   await each([ann, bob], (person) => person.until((state) => state.calls === 1, 11_000));
-}, { needsOverlap: true });
+});
 
 for (const [name, action] of [["kicked", "kickParticipant(idOf('bob'))"], ["muted", "muteParticipant(idOf('eve'), 'audio')"]]) {
   scenario(`old call ends for everybody when a participant is ${name}`, async (meeting, ann, bob) => {
@@ -93,7 +93,7 @@ for (const [name, action] of [["kicked", "kickParticipant(idOf('bob'))"], ["mute
     await ann.do(`conference.${action}`);
     await each([ann, other], (person) => person.until((state) => state.calls === 1, 1500));
     await bob.until((state) => !state.receivesOldCall, 1500);
-  }, { needsOverlap: true });
+  });
 }
 
 scenario("microphone that is muted during the overlap is not heard on the old call", async (meeting, ann, bob) => {
@@ -102,7 +102,7 @@ scenario("microphone that is muted during the overlap is not heard on the old ca
 
   await bob.page.evaluate("api.executeCommand('toggleAudio')");
   await ann.until((state) => !state.receivesOldCall && state.calls === 2, 1500);
-}, { isEmbedded: true, needsOverlap: true });
+}, { isEmbedded: true });
 
 scenario("microphone can be changed during a move", async (meeting, ann, bob) => {
   await moveAndHold(meeting, "connect");

@@ -15,6 +15,9 @@ const SETTINGS = {
   disableSimulcast: true, disableDeepLinking: true,
 };
 
+/** The events of the iframe API that an embedding page records in `window.events`. */
+const API_EVENTS = ["videoConferenceJoined", "videoConferenceLeft", "participantJoined", "participantLeft", "errorOccurred"];
+
 /** Writes one second of 440 Hz as a WAV file. Chromium's own fake microphone is mostly silent. */
 function writeTone(path) {
   const rate = 48_000;
@@ -29,11 +32,13 @@ function writeTone(path) {
   ]));
 }
 
-export function launchBrowser() {
+/** `prefix` is a command that runs Chromium. */
+export function launchBrowser(prefix = []) {
   writeTone(`${DIRECTORY}/tone.wav`);
+  writeFileSync(`${DIRECTORY}/chromium`, `#!/bin/sh\nexec ${prefix.join(" ")} /usr/bin/chromium "$@"\n`, { mode: 0o755 });
 
   return chromium.launch({
-    executablePath: "/usr/bin/chromium",
+    executablePath: `${DIRECTORY}/chromium`,
     args: [
       "--use-fake-device-for-media-stream=device-count=2,fps=5", "--use-fake-ui-for-media-stream",
       `--use-file-for-fake-audio-capture=${DIRECTORY}/tone.wav`,
@@ -74,6 +79,7 @@ export class Person {
 
     const options = { roomName, configOverwrite: this.settings, userInfo: { displayName: this.name }, height: 450 };
     await this.page.evaluate(`window.api = new JitsiMeetExternalAPI("${DOMAIN}", ${JSON.stringify(options)}), 0`);
+    await this.page.evaluate(`window.events = [], ${JSON.stringify(API_EVENTS)}.forEach((name) => api.on(name, (data) => events.push([name, data])))`);
     this.frame = await until("the iframe", () => this.page.frames().find((frame) => frame.url().includes(roomName)));
     await this.clickJoin();
   }

@@ -89,27 +89,20 @@ class Meeting {
 
 let scenarios = 0;
 
-/**
- * `isEmbedded` and `userAgent` apply to bob. With `needsOverlap`, a page keeps its old call even if its rejoin or its pings
- * are slow, which is common when browsers and shards share two cores. The other conditions of the overlap still apply.
- */
-export function scenario(name, body, { tenant = "", isEmbedded = false, needsOverlap = false, userAgent, settings } = {}) {
+/** `isEmbedded` and `userAgent` apply to bob. */
+export function scenario(name, body, { tenant = "", isEmbedded = false, userAgent, settings } = {}) {
   const label = `room${++scenarios}`;
 
   test(name, { timeout: 400_000 }, async (context) => {
     const meeting = new Meeting(tenant + label, settings);
-    let restorers = [];
     try {
       await site.start();
-      if (needsOverlap) restorers = site.shards.map((shard) => shard.setScriptConstant("MAX_UNCERTAINTY", 10_000));
-
       await meeting.start(isEmbedded, userAgent);
       await body(meeting, meeting.ann, meeting.bob, context);
 
       // No move and no lost shard may cause a finding about joining.
       assert.doesNotMatch(site.status(), /the last \d+|have not placed|page script/);
     } finally {
-      restorers.forEach((restore) => restore());
       await Promise.all(meeting.people.map((person) => person.close(label)));
     }
   });

@@ -62,6 +62,21 @@ export function createHost(name, address) {
   }
 }
 
+/** Delays a host's link by `milliseconds` in each direction. Not every kernel has netem, so the packets pass VDE's wirefilter. */
+export function delayHost(name, milliseconds, directory) {
+  const [bridge, near, far] = ["br", "a", "b"].map((suffix) => `${name}-${suffix}`);
+  const socket = `${directory}/${name}.vde`;
+  for (const command of [
+    `link add ${bridge} up type bridge`, `tuntap add ${near} mode tap`, `tuntap add ${far} mode tap`,
+    `link set ${name} master ${bridge}`, `link set ${near} master ${bridge} up`, `link set ${far} master br0 up`,
+  ]) run("ip", ...command.split(" "));
+
+  // wirefilter exits at the end of its standard input.
+  const log = openSync(`${directory}/${name}.out`, "a"), options = { stdio: ["ignore", log, log] };
+  execFileSync("vde_switch", ["--daemon", "--hub", "--tap", near, "--sock", socket], options);
+  execFileSync("setsid", ["-f", "sh", "-c", 'sleep infinity | wirefilter -v "$0" -d "$1"', `${socket}:tap://${far}`, `${milliseconds}`], options);
+}
+
 export class Machine {
   /** The running programs by their names. */
   processes = new Map();
@@ -160,16 +175,6 @@ export class Shard extends Machine {
     this.run("dpkg", "--install", resolve(process.env.SHARD_PACKAGE));
     this.run("roompin-shard", "setup", "--name", this.name, "--proxy", "10.0.0.0/29", "--key-file", `${site}/module.key`,
       "--public-host", this.address);
-  }
-
-  /** Changes a constant of the page script, for the pages that load afterwards. Returns a function that restores it. */
-  setScriptConstant(name, value) {
-    const config = `/etc/jitsi/meet/${DOMAIN}-config.js`;
-    const original = this.run("grep", `^var ${name} = `, config).trim();
-    const replace = (line) => this.run("sed", "-i", `s/^var ${name} = .*/${line}/`, config);
-
-    replace(`var ${name} = ${value};`);
-    return () => replace(original);
   }
 
   configureProsody() {

@@ -13,8 +13,10 @@ const JAVA = ["jicofo", "jitsi-videobridge"];
 /** Milliseconds after which the shard module has reported a rejoin, and pages have resumed after a short outage. */
 const SETTLE_DELAY = 6000;
 const REJOIN_TIMEOUT = 120_000;
+/** Milliseconds between the browsers and the site, there and back. */
+const ROUND_TRIP_TIME = 50;
 
-const site = new Site({ hasReplica: true });
+const site = new Site({ hasReplica: true, roundTripTime: ROUND_TRIP_TIME });
 
 /** Each event gets the meeting's shard and the other one. */
 const EVENTS = [
@@ -36,7 +38,11 @@ const EVENTS = [
 ];
 
 await site.start();
-const browser = await launchBrowser();
+const roundTripTime = site.measureRoundTrip();
+assert(roundTripTime > 0.9 * ROUND_TRIP_TIME, `the link has a round-trip time of only ${roundTripTime} ms`);
+console.log(`round-trip time: ${roundTripTime.toFixed(0)} ms`);
+
+const browser = await launchBrowser(site.asClient);
 
 const people = await Promise.all(["ann", "bob", "cat"].map((name) => Person.create(browser, name)));
 const [host] = people;

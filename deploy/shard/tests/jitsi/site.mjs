@@ -1,17 +1,19 @@
-// Two shards behind the proxy. The proxy and the browsers run in this process's network namespace, which has no way out.
+// Two shards behind the proxy. The proxy runs in this process's network namespace, which has no way out. So do the
+// browsers, unless their link is delayed.
 import { spawn, spawnSync } from "node:child_process";
 import { createHmac, randomBytes } from "node:crypto";
 import { once } from "node:events";
 import { appendFileSync, copyFileSync, existsSync, mkdirSync, openSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { resolve } from "node:path";
 
-import { APP_ID, APP_SECRET, DOMAIN, SITE_PATH, Shard, createHost, run, until } from "./shard.mjs";
+import { APP_ID, APP_SECRET, DOMAIN, SITE_PATH, Shard, createHost, delayHost, run, until } from "./shard.mjs";
 
 export const DIRECTORY = resolve("target/jitsi/site");
 const PROXY = process.env.PROXY || `${process.env.CARGO_TARGET_DIR ?? "target"}/debug/roompin-proxy`;
 const CONFIG = `${DIRECTORY}/roompin.yaml`;
 const ADDRESS = "10.0.0.1";
 const REPLICA_ADDRESS = "10.0.0.2";
+const CLIENT_ADDRESS = "10.0.0.100";
 const LOG_LEVEL = "info,proxy_http::tunnel=debug,proxy_meetings::xmpp=debug,proxy_meetings::media_loss=debug";
 
 /** Returns a host's token for any room. */
@@ -26,7 +28,8 @@ function createNetwork() {
   mkdirSync("/run/netns", { recursive: true });
   run("mount", "-t", "tmpfs", "tmpfs", "/run/netns");
 
-  for (const command of ["link set lo up", "link add br0 up type bridge", `address add ${ADDRESS}/24 dev br0`]) {
+  // Without a MAC address of its own, the bridge would change it when a shard is unplugged.
+  for (const command of ["link set lo up", "link add br0 address 02:00:00:00:00:01 up type bridge", `address add ${ADDRESS}/24 dev br0`]) {
     run("ip", ...command.split(" "));
   }
 }
@@ -46,12 +49,24 @@ export class Site {
   /** The running replicas by their addresses. */
   proxies = new Map();
 
-  /** With `hasReplica`, a second proxy runs in a namespace of its own. Browsers use it only after `loseProxy`. */
-  constructor({ hasReplica = false } = {}) {
+  /** The command that runs a program in the browsers' network. */
+  asClient = ["env"];
+
+  /**
+   * With `hasReplica`, a second proxy runs in a namespace of its own. Browsers use it only after `loseProxy`. With
+   * `roundTripTime`, the browsers are that many milliseconds away from the proxies and the bridges.
+   */
+  constructor({ hasReplica = false, roundTripTime = 0 } = {}) {
     rmSync(DIRECTORY, { recursive: true, force: true });
     mkdirSync(`${DIRECTORY}/replica`, { recursive: true });
     createNetwork();
     createKeys();
+
+    if (roundTripTime) {
+      createHost("clients", CLIENT_ADDRESS);
+      delayHost("clients", roundTripTime / 2, DIRECTORY);
+      this.asClient = ["nsenter", "--net=/run/netns/clients"];
+    }
 
     this.hasReplica = hasReplica;
     if (hasReplica) createHost("replica", REPLICA_ADDRESS);
@@ -90,7 +105,7 @@ export class Site {
 
     const isReady = () => this.status().includes("would survive the loss of its shard.") && !/slow/.test(this.ctl("shards"));
     await until(() => `the site is ready:\n${this.status()}`, isReady, 120_000);
-    run("nft", "flush ruleset");
+    run(...this.asClient, "nft", "flush ruleset");
   }
 
   /** Stops the first proxy, by default as a reboot does. `start` brings it back. */
@@ -104,8 +119,17 @@ export class Site {
 
   /** Sends new connections to the other proxy, as a load balancer does, and stops the first. */
   async loseProxy(signal = "SIGKILL") {
-    run("nft", `table ip site { chain output { type nat hook output priority -100; ip daddr ${ADDRESS} tcp dport 443 dnat to ${REPLICA_ADDRESS}; }; }`);
+    run(...this.asClient, "nft", `table ip site { chain output { type nat hook output priority -100; ip daddr ${ADDRESS} tcp dport 443 dnat to ${REPLICA_ADDRESS}; }; }`);
     await this.stopProxy(signal);
+  }
+
+  /** Returns the milliseconds that a browser needs to open a TCP connection to the first proxy. */
+  measureRoundTrip() {
+    const options = ["--silent", "--insecure", "--noproxy", "*", "--head", "--output", "/dev/null", "--write-out", "%{time_connect}"];
+    const attempt = () => 1000 * run(...this.asClient, "curl", ...options, "--resolve", `${DOMAIN}:443:${ADDRESS}`, `https://${DOMAIN}/`);
+
+    // The first attempt may include an ARP request.
+    return Math.min(attempt(), attempt());
   }
 
   log() {
