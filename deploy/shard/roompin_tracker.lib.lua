@@ -546,7 +546,7 @@ module:hook_global("maybe-destroy-room", function(event)
     if has_focus and meeting and meeting:expects_anybody() then return true; end
 end);
 
--- An empty room is also destroyed when its meeting has moved away. This runs after any plugin that could forbid the end.
+-- An empty room is also destroyed when its meeting has moved away. This runs after plugins that could forbid the end.
 module:hook("muc-pre-room-destroy", tasks.guarded(function(event)
     local room_jid = event.room.jid;
     local meeting = meetings[room_jid];

@@ -361,11 +361,16 @@ scenario("meeting of a tenant with letters outside ASCII rejoins", async (meetin
   await meeting.untilBothHear();
 }, { tenant: "café/" });
 
-scenario("iframe API counts each participant once", async (meeting, ann, bob) => {
-  await meeting.move();
-  await meeting.untilBothHear();
+scenario("iframe API's events balance, and never leave the participant alone", async (meeting, ann, bob) => {
+  for (const index of [1, 0]) {
+    await meeting.move([ann, bob], () => site.pin(meeting.room, index));
+    await meeting.untilBothHear();
+    await bob.page.waitForFunction("api.getNumberOfParticipants() === 2");
+  }
 
-  assert.equal(await bob.page.evaluate("api.getNumberOfParticipants()"), 2);
+  const move = ["participantJoined", "participantLeft"];
+  const [first, second, ...later] = await bob.page.evaluate("events.map(([name]) => name)");
+  assert.deepEqual([[first, second].sort(), later], [["participantJoined", "videoConferenceJoined"], [...move, ...move]]);
 }, { isEmbedded: true });
 
 scenario("kick during a restart of Prosody or Jicofo fails visibly, and the meeting continues", async (meeting, ann, bob) => {

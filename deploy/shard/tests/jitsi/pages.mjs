@@ -104,6 +104,89 @@ scenario("microphone that is muted during the overlap is not heard on the old ca
   await ann.until((state) => !state.receivesOldCall && state.calls === 2, 1500);
 }, { isEmbedded: true });
 
+scenario("iframe API reports a message that is sent during a move", async (meeting, ann, bob) => {
+  await moveAndHold(meeting, "join");
+  await bob.page.evaluate("api.executeCommand('sendChatMessage', 'early')");
+  await bob.page.waitForFunction("events.some(([, { error }]) => error?.name === 'roompin.messageNotSent' && error.params[0] === 'early')");
+
+  await each([ann, bob], (person) => person.proceed());
+  await meeting.untilBothHear();
+  await bob.page.evaluate("api.executeCommand('sendChatMessage', 'late')");
+  await ann.until((state) => state.chat.join() === "late");
+}, { isEmbedded: true });
+
+/** Moves the meeting, and lets only the host return. */
+async function returnHostFirst(meeting) {
+  await moveAndHold(meeting, "connect");
+  await meeting.ann.proceed();
+  await meeting.ann.until((state) => state.isModerator && !state.notices.includes(RECONNECTING));
+}
+
+for (const hasLobby of [true, false]) {
+  scenario(`guest who passes the ${hasLobby ? "lobby" : "password prompt"} during its rejoin stays, muted`, async (meeting, ann, bob) => {
+    if (hasLobby) await ann.do("conference.enableLobby()");
+    await returnHostFirst(meeting);
+    await ann.do("conference.lock('new')");
+    await bob.proceed();
+    await bob.until((state) => state.devices === "" && state.notices.some((title) => /turned off/.test(title)), 10_000);
+
+    if (hasLobby) {
+      await ann.until((state) => state.knockers.join() === "bob");
+      await ann.do("conference.lobbyApproveAccess(APP.store.getState()['features/lobby'].knockingParticipants[0].id)");
+    } else {
+      await bob.page.fill("input[name=lockKey]", "new");
+      await bob.page.keyboard.press("Enter");
+    }
+
+    await bob.until((state) => state.hears === "ann");
+    await sleep(16_000);
+    const { hasScreen, hears, sends } = await bob.state();
+    assert.deepEqual([hasScreen, hears, sends], [false, "ann", ""]);
+  });
+}
+
+scenario("guest whose meeting ends during its rejoin is told so, and does not enter the next one", async (meeting, ann, bob) => {
+  await returnHostFirst(meeting);
+  await ann.do("conference.end()");
+  await ann.until((state) => !state.id);
+  await bob.proceed();
+  await bob.page.getByText("The meeting has been terminated").waitFor();
+  assert.equal((await bob.state()).devices, "");
+
+  await ann.page.goto("about:blank");
+  await ann.open(meeting.room, true);
+  await ann.until((state) => state.isModerator);
+  await sleep(8000);
+  assert.equal((await bob.state()).id, undefined);
+});
+
+scenario("hand that is raised or lowered during a move is shown to the others", async (meeting, ann, bob) => {
+  // The application lowers the hand of whoever speaks.
+  await bob.do("APP.conference.muteAudio(true)");
+
+  for (const [index, time] of [[1, 7], [0, 0]]) {
+    await bob.holdRejoin("connect");
+    await sleep(REPORT_DELAY);
+    site.pin(meeting.room, index);
+    await bob.untilHeld();
+    await bob.do(`dispatch({ type: 'LOCAL_PARTICIPANT_RAISE_HAND', raisedHandTimestamp: ${time} })`);
+    await bob.proceed();
+
+    await bob.until((state) => state.hears === "ann");
+    await sleep(REPORT_DELAY);
+    assert.deepEqual(await each([ann, bob], async (person) => (await person.state()).hands), Array(2).fill(time ? "7" : ""));
+  }
+});
+
+scenario("closed chat whose last message is private causes no notice", async (meeting, ann, bob) => {
+  await ann.do("conference.sendPrivateTextMessage(idOf('bob'), 'private')");
+  await bob.until((state) => state.chat.includes("private"));
+
+  await meeting.move();
+  await meeting.untilBothHear();
+  assert(!(await bob.state()).pastNotices.includes("dialog.sessionRestarted"));
+});
+
 scenario("microphone can be changed during a move", async (meeting, ann, bob) => {
   await moveAndHold(meeting, "connect");
   const { deviceRequests } = await bob.state();
