@@ -635,6 +635,7 @@ function resume(move) {
   var conference = joinedConference(), rules = currentRules(conference);
   move.returnedAt = Date.now();
 
+  if (!conference && !move.wasWaiting) page.APP.API.notifyConferenceLeft(page.APP.conference.roomName);
   if (!conference) return void delete last.joining._updateStartMutedPolicy;
 
   if (move.rules && Date.now() - move.at < RESTORE_TIMEOUT) move.verified = conference;
@@ -1301,7 +1302,7 @@ function isPrompting() {
 /** @param {Move} move @returns {State} */
 function afterRejoining(move) {
   var room = feature('base/conference');
-  if (room.membersOnly || room.passwordRequired || isPrompting() && Date.now() - move.at > RESTORE_TIMEOUT) return 'outside';
+  if (room.passwordRequired || room.membersOnly && (move.wasWaiting || !room.lobbyWaitingForHost)) return 'outside';
 
   var hasFailed = hasError(function (error) { return !error.recoverable && error.name !== 'conference.destroyed'; });
   return hasFailed ? 'ended' : 'rejoining';
@@ -1332,7 +1333,7 @@ function advance() {
   if (state.name === 'ended') return stayEnded();
   if (state.name === 'outside' || state.name === 'left') return;
 
-  if (state.name === 'interrupted' && !window.navigator.onLine) enter(state.name);
+  if (state.name === 'interrupted' ? !window.navigator.onLine : state.name === 'rejoining' && isPrompting()) enter(state.name);
 
   var move = last.move, next = nextState();
   if (next === 'ended') return hasFatalError() && !move ? end() : giveUp();

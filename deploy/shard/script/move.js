@@ -113,7 +113,8 @@ export function resume(move) {
   const conference = joinedConference(), rules = currentRules(conference);
   move.returnedAt = Date.now();
 
-  // Whoever has met a prompt is a newcomer, to whom "everyone starts muted" applies.
+  // Whoever has met a prompt is a newcomer, perhaps to another meeting, and "everyone starts muted" applies.
+  if (!conference && !move.wasWaiting) page.APP.API.notifyConferenceLeft(page.APP.conference.roomName);
   if (!conference) return void delete last.joining._updateStartMutedPolicy;
 
   if (move.rules && Date.now() - move.at < RESTORE_TIMEOUT) move.verified = conference;

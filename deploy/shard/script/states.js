@@ -8,7 +8,7 @@
 //   ended        in the screen from which the application reloads
 //   left         after hanging up during a move
 
-import { RESTORE_TIMEOUT, dispatch, feature, guarded, joinedConference, last } from './application.js';
+import { dispatch, feature, guarded, joinedConference, last } from './application.js';
 import { resume } from './move.js';
 import { NOTICE_DELAY, showWhile } from './notices.js';
 import { closeRecorder } from './recordings.js';
@@ -110,12 +110,12 @@ export function isPrompting() {
   return Boolean(feature('base/conference').membersOnly) || hasError(function (error) { return error.recoverable; });
 }
 
-// A seat passes the lobby and the password, so a page that meets either is a newcomer. A page with a seat may have to
-// wait for a host or a login, and remains in its move for as long as it could keep its devices on.
+// A seat passes the lobby and the password, so a page that meets either is a newcomer. A page that waits for a host
+// or a login remains in its move, because it would otherwise enter the room's next meeting without anybody's decision.
 /** @param {Move} move @returns {State} */
 function afterRejoining(move) {
   const room = feature('base/conference');
-  if (room.membersOnly || room.passwordRequired || isPrompting() && Date.now() - move.at > RESTORE_TIMEOUT) return 'outside';
+  if (room.passwordRequired || room.membersOnly && (move.wasWaiting || !room.lobbyWaitingForHost)) return 'outside';
 
   // The request to rejoin is an error too.
   const hasFailed = hasError(function (error) { return !error.recoverable && error.name !== 'conference.destroyed'; });
@@ -149,7 +149,7 @@ export function advance() {
   if (state.name === 'outside' || state.name === 'left') return;
 
   // An offline page sends nothing, and could not reload.
-  if (state.name === 'interrupted' && !window.navigator.onLine) enter(state.name);
+  if (state.name === 'interrupted' ? !window.navigator.onLine : state.name === 'rejoining' && isPrompting()) enter(state.name);
 
   const move = last.move, next = nextState();
   if (next === 'ended') return hasFatalError() && !move ? end() : giveUp();

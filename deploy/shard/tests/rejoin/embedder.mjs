@@ -85,6 +85,20 @@ test("embedding page counts nobody after a hang-up during a move, and learns of 
   assert.deepEqual(describe(ended.events.slice(2)), ["error-occurred conference.destroyed", "participant-left ann1", "video-conference-left"]);
 });
 
+test("embedding page learns that a prompt has ended the call, because the next may be another meeting", async () => {
+  for (const name of ["membersOnly", "passwordRequired"]) {
+    const page = inCall();
+    await page.leave();
+    page.connect();
+    page.startJoin();
+    page.prompt(name);
+    await page.run();
+    page.finishJoin();
+
+    assert.deepEqual(describe(page.events.slice(2)), ["participant-left ann1", "video-conference-left", "video-conference-joined me2"]);
+  }
+});
+
 test("message of an embedding page is refused with an error while it cannot be delivered", async () => {
   const page = inCall();
   const send = (to) => [page.command("send-chat-message", ["hello", to]), page.command("send-endpoint-text-message", [to, "hello"])].join();

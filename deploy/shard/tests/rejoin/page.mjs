@@ -51,6 +51,7 @@ export class Page {
   api = {
     _sendEvent: (event) => this.events.push(event),
     notifyUserLeft: (id) => this.api._sendEvent({ name: "participant-left", id }),
+    notifyConferenceLeft: () => this.api._sendEvent({ name: "video-conference-left" }),
     notifyError: (error) => this.api._sendEvent({ name: "error-occurred", error }),
     notifyScreenSharingStatusChanged() {},
   };
@@ -289,9 +290,10 @@ export class Page {
     this.runTimers();
   }
 
-  /** Shows the lobby (`membersOnly`), or a dialog (`passwordRequired`, `authRequired`). */
+  /** Shows the lobby (`membersOnly`, `lobbyWaitingForHost`), or a dialog (`passwordRequired`, `authRequired`). */
   prompt(name) {
-    this.set("base/conference", { [name]: this.conference, error: { name, recoverable: true } });
+    const fields = name === "lobbyWaitingForHost" ? { membersOnly: this.conference, [name]: true } : { [name]: this.conference };
+    this.set("base/conference", { ...fields, error: { name, recoverable: true } });
   }
 
   /** Receives the proxy's request to rejoin. */

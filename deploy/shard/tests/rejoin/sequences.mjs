@@ -66,11 +66,13 @@ class World {
     this.page.mute(kind, !this.wishes[kind]);
   }
 
-  /** Nothing that was on before a prompt may be sent after it. */
+  /** Nothing that was on before the lobby or the password prompt may be sent after it. A wait for a host ends no move. */
   async prompt() {
     const name = this.pick(["membersOnly", "passwordRequired", "authRequired"]);
     this.page.prompt(name);
-    this.wishes = {};
+
+    if (name === "authRequired") this.phase = "joining";
+    else this.wishes = {};
     await this.page.run(name === "authRequired" ? 31_000 : 250);
   }
 

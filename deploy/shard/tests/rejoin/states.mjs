@@ -82,7 +82,7 @@ async function atPrompt(name, prepare) {
 }
 
 test("page waits at the application's prompts with its capture stopped, and says so", async () => {
-  for (const [name, wait] of [["membersOnly", 0], ["passwordRequired", 0], ["authRequired", 31_000]]) {
+  for (const [name, wait] of [["membersOnly", 0], ["passwordRequired", 0], ["authRequired", 31_000], ["lobbyWaitingForHost", 31_000]]) {
     const page = await atPrompt(name, (it) => it.start("screenshare"));
     await page.run(wait);
     assert.deepEqual([page.capturing(), page.notices()], ["", [TURNED_OFF]], name);
@@ -93,9 +93,8 @@ test("page waits at the application's prompts with its capture stopped, and says
 });
 
 test("participant who is admitted at a prompt stays, as a newcomer whose devices are off", async () => {
-  for (const name of ["membersOnly", "passwordRequired", "authRequired"]) {
+  for (const name of ["membersOnly", "passwordRequired"]) {
     const page = await atPrompt(name, (it) => (it.state.chat.messages = [{ message: "a" }]));
-    await page.run(name === "authRequired" ? 31_000 : 0);
     page.finishJoin();
     page.announce({ id: "r2" });
     await page.run(20_000);
@@ -129,6 +128,25 @@ test("page that waits for a host for a moment keeps its devices, but only for it
 
     if (id === "r1") assert.equal(page.sent(), "audio,video");
     else assertEnded(page);
+  }
+});
+
+test("page that waits for a host for long stays only in its own meeting", async () => {
+  for (const name of ["authRequired", "lobbyWaitingForHost"]) {
+    for (const id of ["r1", "next"]) {
+      const page = await atPrompt(name);
+      await page.run(200_000);
+      page.mute("audio", false);
+      await page.run();
+      page.finishJoin();
+      await page.run();
+      assert.equal(page.sent(), "", name);
+
+      page.announce({ id });
+      await page.run();
+      if (id === "r1") assert.deepEqual([page.hasScreen(), page.sent()], [false, "audio"], name);
+      else assertEnded(page);
+    }
   }
 });
 
