@@ -700,7 +700,7 @@ apiVersion: apps/v1
 kind: Deployment
 metadata:
   annotations:
-    apps.jit.si/signalling-revision: 5af331a49203b0f7-14a0f424a8b49b56
+    apps.jit.si/signalling-revision: 5af331a49203b0f7-f0d5976caffdb9ae
   labels:
     app.kubernetes.io/component: jicofo
     app.kubernetes.io/instance: jitsi-sample-0
@@ -740,7 +740,7 @@ spec:
         app.kubernetes.io/part-of: jitsi
         apps.jit.si/jitsi: jitsi-sample
         apps.jit.si/shard: jitsi-sample-0
-        apps.jit.si/signalling: 5af331a49203b0f7-14a0f424a8b49b56
+        apps.jit.si/signalling: 5af331a49203b0f7-f0d5976caffdb9ae
     spec:
       affinity:
         podAffinity:
@@ -760,7 +760,7 @@ spec:
                 - key: apps.jit.si/signalling
                   operator: In
                   values:
-                  - 5af331a49203b0f7-14a0f424a8b49b56
+                  - 5af331a49203b0f7-f0d5976caffdb9ae
               topologyKey: kubernetes.io/hostname
             weight: 100
         podAntiAffinity:
@@ -809,7 +809,7 @@ spec:
                 - key: apps.jit.si/signalling
                   operator: In
                   values:
-                  - 5af331a49203b0f7-14a0f424a8b49b56
+                  - 5af331a49203b0f7-f0d5976caffdb9ae
               topologyKey: kubernetes.io/hostname
             weight: 10
           - podAffinityTerm:
@@ -826,7 +826,7 @@ spec:
                 - key: apps.jit.si/signalling
                   operator: In
                   values:
-                  - 5af331a49203b0f7-14a0f424a8b49b56
+                  - 5af331a49203b0f7-f0d5976caffdb9ae
               topologyKey: topology.kubernetes.io/zone
             weight: 5
       automountServiceAccountToken: false
@@ -961,7 +961,7 @@ spec:
         app.kubernetes.io/part-of: jitsi
         apps.jit.si/jitsi: jitsi-sample
         apps.jit.si/shard: jitsi-sample-0
-        apps.jit.si/signalling: 5af331a49203b0f7-14a0f424a8b49b56
+        apps.jit.si/signalling: 5af331a49203b0f7-f0d5976caffdb9ae
     spec:
       affinity:
         podAffinity:
@@ -981,7 +981,7 @@ spec:
                 - key: apps.jit.si/signalling
                   operator: In
                   values:
-                  - 5af331a49203b0f7-14a0f424a8b49b56
+                  - 5af331a49203b0f7-f0d5976caffdb9ae
               topologyKey: kubernetes.io/hostname
             weight: 100
         podAntiAffinity:
@@ -1030,7 +1030,7 @@ spec:
                 - key: apps.jit.si/signalling
                   operator: In
                   values:
-                  - 5af331a49203b0f7-14a0f424a8b49b56
+                  - 5af331a49203b0f7-f0d5976caffdb9ae
               topologyKey: kubernetes.io/hostname
             weight: 10
           - podAffinityTerm:
@@ -1047,7 +1047,7 @@ spec:
                 - key: apps.jit.si/signalling
                   operator: In
                   values:
-                  - 5af331a49203b0f7-14a0f424a8b49b56
+                  - 5af331a49203b0f7-f0d5976caffdb9ae
               topologyKey: topology.kubernetes.io/zone
             weight: 5
       automountServiceAccountToken: false
@@ -1075,9 +1075,8 @@ spec:
             var SETTLE_DELAY = 10000;
 
             /**
-             * What the page had when it was asked to rejoin. `verified` is the new conference, if its rules were confirmed in time.
              * @typedef {{ jid: string, at: number, rules?: string, wasWaiting: boolean, chat: any, password?: string,
-             *   handRaisedAt?: number, wasRecordingLocally?: boolean, recordings?: string[],
+             *   wasRecordingLocally?: boolean, recordings?: string[],
              *   awaited?: { id: string, isModerator: boolean }[], returnedAt?: number, verified?: any }} Move
              */
 
@@ -1087,10 +1086,7 @@ spec:
             /** @type {Record<string, boolean>} */
             var missing = {};
 
-            /**
-             * Returns a function that never throws, because the application calls it in the middle of its own work.
-             * @param {Function} step @returns {(...values: any[]) => any}
-             */
+            /** @param {Function} step @returns {(...values: any[]) => any} */
             function guarded(step) {
               return function () {
                 try {
@@ -1130,16 +1126,11 @@ spec:
               return last.conference.room.roomjid + '/' + FORMER_SENDER_PREFIX + String(id).slice(-8);
             }
 
-            /** @param {any} message @returns {boolean} */
-            function isUnderstood(message) {
-              return Object.keys(message).every(function (field) { return !message[field] || MESSAGE_FIELDS.indexOf(field) >= 0; });
-            }
-
             /** @param {any} message @param {boolean} isRead @returns {void} */
             function addMessage(message, isRead) {
               if (message.lobbyChat || message.isModerated || message.isDeleted) return;
 
-              if (!isUnderstood(message)) {
+              if (Object.keys(message).some(function (field) { return message[field] && MESSAGE_FIELDS.indexOf(field) < 0; })) {
                 return show('roompin-messages', { title: 'The meeting was interrupted, and some chat messages could not be kept' });
               }
 
@@ -1161,7 +1152,7 @@ spec:
               if (messages.length) dispatch({ type: 'SET_FOCUSED_TAB', tabId: chat.focusedTab });
               unread.forEach(function (/** @type {any} */ message) { addMessage(message, false); });
 
-              if (!missing.chat) reopenChat(chat);
+              if (chat.isOpen && !missing.chat) reopenChat(chat);
             }
 
             /** @param {any} chat @returns {void} */
@@ -1175,7 +1166,7 @@ spec:
               }
 
               var participant = recipient ? { id: formerAddress(''), name: recipient.name, isVisitor: true } : undefined;
-              if (chat.isOpen) dispatch({ type: 'OPEN_CHAT', participant: participant });
+              dispatch({ type: 'OPEN_CHAT', participant: participant });
             }
 
             var STATEMENT = 'roompinStopped';
@@ -1229,15 +1220,6 @@ spec:
               if (mayRecord) room.addOrReplaceInPresence('jitsi_participant_' + MAY_RECORD, { value: 'true' });
             }
 
-            /** @param {MessageEvent} event @returns {void} */
-            function watchEmbedder(event) {
-              var isStop = event.source === window.parent && String(event.data).indexOf('"name":"stop-recording"') >= 0;
-              if (!isStop) return;
-
-              noteStoppedRecording();
-              objectTo('recording');
-            }
-
             /** @param {any} conference @param {string} activity @returns {boolean} */
             function hasObjection(conference, activity) {
               return stated.activities.indexOf(activity) >= 0 || conference.getParticipants().some(function (/** @type {any} */ it) {
@@ -1245,13 +1227,13 @@ spec:
               });
             }
 
-            /** @param {any} conference @param {Move} move @param {string} activity @returns {boolean} */
-            function readStatements(conference, move, activity) {
+            /** @param {any} conference @param {Move} move @param {'share' | 'recording'} activity @returns {boolean} */
+            function hasConsent(conference, move, activity) {
               if (!move.awaited || hasObjection(conference, activity)) return false;
 
               /** @type {Record<string, any>} */
               var returned = Object.create(null);
-              conference.getParticipants().forEach(function (/** @type {any} */ it) { returned[statementOf(it)[0]] = it; });
+              conference.getParticipants().forEach(function (/** @type {any} */ it) { returned[formerId(it)] = it; });
 
               return move.awaited.every(function (awaited) {
                 var participant = returned[awaited.id];
@@ -1259,12 +1241,60 @@ spec:
               });
             }
 
-            /**
-             * Returns whether all who could have stopped the activity are back, and state that they have not.
-             * @param {any} conference @param {Move} move @param {'share' | 'recording'} activity @returns {boolean}
-             */
-            function hasConsent(conference, move, activity) {
-              return guarded(readStatements)(conference, move, activity) === true;
+            /** @type {{ send?: any, id?: string, count: number, held: any[] }} */
+            var embedder = { count: 0, held: [] };
+
+            /** @returns {void} */
+            function holdEvents() {
+              var participants = feature('base/participants');
+              embedder.id = embedder.id || participants.local.id;
+              embedder.count = participants.remote.size;
+            }
+
+            /** @returns {void} */
+            function releaseEvents() {
+              if (embedder.id && quiet.until && feature('base/participants').remote.size < embedder.count) return;
+
+              embedder.count = 0;
+              embedder.held.splice(0).forEach(embedder.send);
+            }
+
+            /** @param {any} event @returns {void} */
+            function filterEvent(event) {
+              if (event.name === 'video-conference-left' || event.visitor) {
+                embedder.id = undefined;
+                releaseEvents();
+              }
+
+              if (embedder.count && /^(participant-left|breakout-rooms-updated)$/.test(event.name)) return void embedder.held.push(event);
+
+              var isRequest = last.move && event.error && event.error.params && event.error.params[0] === last.move.jid;
+              if (isRequest || embedder.id && event.name === 'video-conference-joined') return;
+
+              if (embedder.id && event.id === feature('base/participants').local.id) event.id = embedder.id;
+              embedder.send(event);
+            }
+
+            /** @returns {void} */
+            function watchEvents() {
+              embedder.send = page.APP.API._sendEvent.bind(page.APP.API);
+              page.APP.API._sendEvent = guarded(filterEvent);
+            }
+
+            /** @param {MessageEvent} event @returns {void} */
+            function watchCommand(event) {
+              var text = event.source === window.parent ? String(event.data) : '';
+
+              if (/"name":"stop-recording"/.test(text)) {
+                noteStoppedRecording();
+                objectTo('recording');
+              }
+
+              var isCutOff = last.conference && state.name !== 'meeting' || embedder.held.some(function (it) { return text.indexOf(it.id) >= 0; });
+              if (!isCutOff || !/"name":"send-(chat|endpoint-text)-message"/.test(text)) return;
+
+              event.stopImmediatePropagation();
+              page.APP.API.notifyError({ name: 'roompin.messageNotSent', isFatal: false, params: JSON.parse(text).params.data.data });
             }
 
             /** @param {any} object @param {string[]} names @returns {boolean} */
@@ -1367,7 +1397,6 @@ spec:
             var REQUEST_TIMEOUT = 1000;
 
             /**
-             * The counters of the connection at the start of a test, and the time at which the bridge was sent a request.
              * @typedef {{ received: number, requests: number }} Counters
              * @typedef {{ start?: Counters, askedAt?: number, isLost?: boolean, isOver?: boolean, movedAt?: number }} Test
              */
@@ -1424,7 +1453,7 @@ spec:
 
               media.peer.getStats().then(function (/** @type {RTCStatsReport} */ statistics) {
                 continueTest(test, readCounters(statistics));
-              }).catch(function () {});
+              }).catch(ignore);
             }
 
             /** @param {Test} test @param {any} conference @returns {void} */
@@ -1440,7 +1469,7 @@ spec:
 
               page.fetch(url).then(function (/** @type {Response} */ response) { return response.text(); }).then(function (/** @type {string} */ text) {
                 if (text.trim() === 'moved' && !test.movedAt) test.movedAt = Date.now();
-              }).catch(function () {});
+              }).catch(ignore);
             }
 
             /** @param {Test} test @param {any} link @returns {void} */
@@ -1489,10 +1518,7 @@ spec:
             var WARNING_TTL = 10000;
             var OFFLINE_TIMEOUT = 150000;
 
-            /**
-             * `isHandled` tells whether the server has handled the action. `mute` has the arguments of a request to mute.
-             * @typedef {{ at: number, conference: any, isHandled?: boolean, mute?: { id: string, kind: string } }} Action
-             */
+            /** @typedef {{ at: number, conference: any, isHandled?: boolean, mute?: { id: string, kind: string } }} Action */
 
             /** @type {{ unconfirmed: Action[], interruptedAt: number, lostIn?: any, stop?: { at: number, sessions: string[] } }} */
             var actions = { unconfirmed: [], interruptedAt: 0 };
@@ -1515,7 +1541,7 @@ spec:
 
               conference.xmpp.connection.ping.ping(conference.room.roomjid + '/focus', function () {
                 action.isHandled = true;
-              }, function () {}, WARNING_TTL);
+              }, ignore, WARNING_TTL);
             }
 
             /** @param {any} participant @param {string} kind Either `audio`, `video` or `desktop`. @returns {boolean} */
@@ -1599,14 +1625,6 @@ spec:
               });
             }
 
-            /** @param {any} conference @param {Move} move @returns {void} */
-            function rememberMeeting(conference, move) {
-              move.handRaisedAt = feature('base/participants').local.raisedHandTimestamp;
-              move.password = feature('base/conference').locked === 'LOCKED_LOCALLY' && feature('base/conference').password;
-
-              if (!move.wasWaiting) page.APP.API.notifyUserLeft(conference.myUserId());
-            }
-
             /** @param {any} conference @param {Move} move @returns {true} */
             function secureTracks(conference, move) {
               if (withheld.share) endShare();
@@ -1628,9 +1646,9 @@ spec:
 
               var rules = currentRules(conference), jid = conference.room.roomjid;
               var isVerified = !last.move, origin = last.move || { at: Date.now(), rules: rules && rules.id, wasWaiting: state.name === 'outside' };
+              var room = feature('base/conference'), password = room.locked === 'LOCKED_LOCALLY' && room.password;
 
-              /** @type {Move} */
-              var move = { jid: jid, at: origin.at, rules: origin.rules, wasWaiting: origin.wasWaiting, chat: feature('chat') };
+              var move = { jid: jid, at: origin.at, rules: origin.rules, wasWaiting: origin.wasWaiting, chat: feature('chat'), password: password };
               last.move = move;
               quiet.wasLocked = conference.room.locked;
               enter('rejoining');
@@ -1645,7 +1663,8 @@ spec:
               page.Promise.resolve().then(function () { clock.isLeaving = false; });
 
               interruptTyping();
-              [prepareStatement, rememberRecordings, rememberMeeting, forgetGuests].forEach(function (step) { guarded(step)(conference, move); });
+              if (!move.wasWaiting) guarded(holdEvents)();
+              [prepareStatement, rememberRecordings, forgetGuests].forEach(function (step) { guarded(step)(conference, move); });
               guarded(hideArrivalsAndDepartures)(RESTORE_TIMEOUT);
             }
 
@@ -1679,13 +1698,16 @@ spec:
             /** @param {Move} move @returns {void} */
             function resume(move) {
               var conference = joinedConference(), rules = currentRules(conference);
-              if (!conference) return;
-
               move.returnedAt = Date.now();
+
+              if (!conference && !move.wasWaiting) page.APP.API.notifyConferenceLeft(page.APP.conference.roomName);
+              if (!conference) return void delete last.joining._updateStartMutedPolicy;
+
               if (move.rules && Date.now() - move.at < RESTORE_TIMEOUT) move.verified = conference;
               guarded(resumeRecordings)(conference, move);
 
-              if (move.handRaisedAt) dispatch({ type: 'LOCAL_PARTICIPANT_RAISE_HAND', raisedHandTimestamp: move.handRaisedAt });
+              var hand = feature('base/participants').local.raisedHandTimestamp;
+              if (hand) [0, hand].forEach(function (it) { dispatch({ type: 'LOCAL_PARTICIPANT_RAISE_HAND', raisedHandTimestamp: it }); });
 
               if (move.password && rules && rules.id === move.rules) {
                 dispatch({ type: 'SET_PASSWORD', conference: conference, method: conference.lock, password: move.password });
@@ -1715,23 +1737,17 @@ spec:
               return Object.assign({ appearance: 'normal', customActionNameKey: [labelKey], customActionHandler: [handler] }, props);
             }
 
-            /** @param {string} title @returns {void} */
-            function warn(title) {
-              show('roompin', { title: title });
-            }
-
             /** @param {string} uid @param {boolean} isWanted @param {object} props @returns {void} */
             function showWhile(uid, isWanted, props) {
-              var isShown = feature('notifications').notifications.some(function (/** @type {any} */ it) { return it.uid === uid; });
+              if (!isWanted) return hide(uid);
 
-              if (isWanted && !isShown) show(uid, props);
-              if (isShown && !isWanted) dispatch({ type: 'HIDE_NOTIFICATION', uid: uid });
+              if (!feature('notifications').notifications.some(function (/** @type {any} */ it) { return it.uid === uid; })) show(uid, props);
             }
 
-            /** @param {string} titleKey @returns {void} */
-            function hideByTitle(titleKey) {
+            /** @param {string} name @returns {void} */
+            function hide(name) {
               feature('notifications').notifications.forEach(function (/** @type {any} */ it) {
-                if (it.props.titleKey === titleKey) dispatch({ type: 'HIDE_NOTIFICATION', uid: it.uid });
+                if (it.uid === name || it.props.titleKey === name) dispatch({ type: 'HIDE_NOTIFICATION', uid: it.uid });
               });
             }
 
@@ -1749,12 +1765,6 @@ spec:
 
               quiet.until = 0;
               page.interfaceConfig.DISABLE_JOIN_LEAVE_NOTIFICATIONS = quiet.setting;
-            }
-
-            /** @param {boolean} isWanted @returns {void} */
-            function showReconnecting(isWanted) {
-              var isEnglish = /^(en|$)/.test(window.document.documentElement.lang);
-              showWhile('roompin-reconnecting', isWanted, isEnglish ? { title: 'Reconnecting\u2026' } : { titleKey: 'connection.CONNECTING' });
             }
 
             /** @param {number} seconds @returns {void} */
@@ -1782,8 +1792,6 @@ spec:
             var CHECK_INTERVAL = 50;
 
             /**
-             * `voices` has the elements that play the old call, each with its participant's former ID. The page knows of everything
-             * that has happened in the meeting until `knownUntil`.
              * @typedef {{ move: Move, peer: RTCPeerConnection, voices: { id: string, element: HTMLAudioElement }[], timer: number,
              *   knownUntil: number, pingedAt: number }} Overlap
              */
@@ -1832,13 +1840,6 @@ spec:
               return true;
             }
 
-            /** @returns {MediaStreamTrack | undefined} */
-            function openMicrophone() {
-              var entry = ownTracks('audio')[0];
-              var isOpen = entry && !entry.muted && !feature('base/media').audio.muted && !sharedSound();
-              return isOpen ? entry.jitsiTrack.getTrack() : undefined;
-            }
-
             /** @param {any} conference @returns {string[]} */
             function heardOnNewCall(conference) {
               var session = conference && conference.getActiveMediaSession();
@@ -1855,7 +1856,8 @@ spec:
             function continueOverlap(current) {
               if (!mayContinue(current)) return false;
 
-              var microphone = openMicrophone();
+              var entry = ownTracks('audio')[0], isOpen = entry && !entry.muted && !feature('base/media').audio.muted && !sharedSound();
+              var microphone = isOpen && entry.jitsiTrack.getTrack();
               current.peer.getSenders().forEach(function (sender) {
                 if (sender.track && sender.track !== microphone) sender.replaceTrack(null).catch(guarded(endOverlap));
               });
@@ -1907,7 +1909,6 @@ spec:
             var FIRST_DELAY = 2000;
 
             /**
-             * A request for a recorder, and the ID of its session.
              * @typedef {{ options: any, conference: any, id: string }} Request
              * @typedef {{ request: Request, move: Move, conference: any, due: number, attempts: number }} Restart
              */
@@ -1937,7 +1938,7 @@ spec:
                 var result = start.apply(conference, arguments);
                 result.then(guarded(function (/** @type {any} */ session) {
                   requests[kindOf(options)] = { options: options, conference: conference, id: session.getID() };
-                }), function () {});
+                }), ignore);
                 return result;
               };
             }
@@ -1988,7 +1989,7 @@ spec:
             /** @param {string} kind @returns {void} */
             function endRestart(kind) {
               delete restarts[kind];
-              showWhile('roompin-restart-' + kind, false, {});
+              hide('roompin-restart-' + kind);
             }
 
             /** @param {string} kind @param {Restart} restart @returns {void} */
@@ -2009,7 +2010,7 @@ spec:
               var delay = RETRY_DELAYS[restart.attempts++];
               restart.due = Infinity;
 
-              showWhile('roompin-restart-' + kind, false, {});
+              hide('roompin-restart-' + kind);
               requestRecorder(restart.conference, restart.request.options).then(function () {
                 if (restarts[kind] === restart) endRestart(kind);
                 if (isStopped(restart)) restart.conference.stopRecording(requests[kind].id);
@@ -2027,14 +2028,14 @@ spec:
               if (restart.due === Infinity) return;
               if (guarded(isStopped)(restart) !== false) return giveUpRestart(kind, restart);
 
-              ['.busyTitle', '.unavailableTitle', '.failedToStart'].forEach(function (key) { hideByTitle(kind + key); });
+              ['.busyTitle', '.unavailableTitle', '.failedToStart'].forEach(function (key) { hide(kind + key); });
 
               var notice = withButton({ titleKey: kind + '.pending', descriptionKey: 'dialog.sessionRestarted' }, 'dialog.Cancel',
                 function () { endRestart(kind); });
               showWhile('roompin-restart-' + kind, true, notice);
               if (Date.now() < restart.due) return;
 
-              var isSafe = restart.move.verified === conference && hasConsent(conference, restart.move, 'recording');
+              var isSafe = restart.move.verified === conference && guarded(hasConsent)(conference, restart.move, 'recording');
               var hasFailed = isSafe ? !guarded(attemptRestart)(kind, restart) : Date.now() > restart.due + SETTLE_DELAY;
               if (hasFailed) giveUpRestart(kind, restart);
             }
@@ -2042,7 +2043,7 @@ spec:
             /** @param {string} kind @returns {void} */
             function noteRunning(kind) {
               lastRunning[kind] = Date.now();
-              showWhile('roompin-' + kind, false, {});
+              hide('roompin-' + kind);
             }
 
             /** @returns {void} */
@@ -2075,7 +2076,7 @@ spec:
 
             var MARK = /( roompin-e2ee| roompin-rejoin| roompin-breakout| roompin-muted)?$/;
 
-            var reload = { isInBreakoutRoom: false, wasEncrypted: false, awaitsEncryption: false };
+            var reload = { isInBreakoutRoom: false, wasEncrypted: false };
 
             /** @param {string} reason @returns {void} */
             function markWindow(reason) {
@@ -2109,29 +2110,19 @@ spec:
             }
 
             /** @returns {void} */
-            function showEncryptionWarning() {
-              if (reload.wasEncrypted) setTimeout(guarded(warn), 0, 'End-to-end encryption is off until a moderator turns it on again');
+            function warnOfLostEncryption() {
+              if (feature('e2ee').enabled) hide('roompin-e2ee');
+              if (!reload.wasEncrypted || !joinedConference()) return;
 
-              reload.awaitsEncryption = reload.wasEncrypted;
               reload.wasEncrypted = false;
-            }
-
-            /** @returns {void} */
-            function hideEncryptionWarning() {
-              if (!reload.awaitsEncryption || !feature('e2ee').enabled) return;
-
-              reload.awaitsEncryption = false;
-              setTimeout(guarded(dispatch), 0, { type: 'HIDE_NOTIFICATION', uid: 'roompin' });
+              show('roompin-e2ee', { title: 'End-to-end encryption is off until a moderator turns it on again' });
             }
 
             var SESSION_TIMEOUT = 60000;
             var RETRY_TIMEOUT = 45000;
             var OPEN_TIMEOUTS = [4000, 4000, 8000, 16000];
 
-            /**
-             * `earlier` has the IDs of the rules that these continue. A guest in the lobby has no seat.
-             * @typedef {{ id: string, earlier: string[], room: string, seat: string, isWaiting: boolean }} Rules
-             */
+            /** @typedef {{ id: string, earlier: string[], room: string, seat: string, isWaiting: boolean }} Rules */
 
             /** @type {{ rules?: Rules, heardAt: number, wasEncrypted: boolean }} */
             var session = { heardAt: 0, wasEncrypted: false };
@@ -2259,7 +2250,7 @@ spec:
 
               if (!conference || conference !== move.verified) return;
               if (hasObjection(conference, 'share')) return endShare();
-              if (awaitsBridge(conference) || !isAllowed(conference, 'screenshare') || !hasConsent(conference, move, 'share')) return;
+              if (awaitsBridge(conference) || !isAllowed(conference, 'screenshare') || !guarded(hasConsent)(conference, move, 'share')) return;
 
               if (!screen) ownTracks('screenshare').forEach(turnOff);
               withheld.share = undefined;
@@ -2284,7 +2275,7 @@ spec:
 
               if (ended.screen) guarded(offerShare)();
               else if (ended.sound) show('roompin-share', { title: 'The meeting was interrupted, and your audio is no longer shared' });
-              else if (sharedScreen()) showWhile('roompin-share', false, {});
+              else if (sharedScreen()) hide('roompin-share');
               ended.screen = ended.sound = false;
             }
 
@@ -2311,14 +2302,14 @@ spec:
               return state.name === 'ended' || state.name === 'left';
             }
 
-            /** @returns {any[]} */
-            function errors() {
-              return [feature('base/connection').error, feature('base/conference').error].filter(Boolean);
+            /** @param {(error: any) => boolean} matches @returns {boolean} */
+            function hasError(matches) {
+              return [feature('base/connection').error, feature('base/conference').error].filter(Boolean).some(matches);
             }
 
             /** @returns {boolean} */
             function hasFatalError() {
-              return errors().some(function (error) { return FATAL_ERRORS.indexOf(error.name) >= 0; });
+              return hasError(function (error) { return FATAL_ERRORS.indexOf(error.name) >= 0; });
             }
 
             /** @returns {true} */
@@ -2370,14 +2361,15 @@ spec:
 
             /** @returns {boolean} */
             function isPrompting() {
-              return Boolean(feature('base/conference').membersOnly) || errors().some(function (error) { return error.recoverable; });
+              return Boolean(feature('base/conference').membersOnly) || hasError(function (error) { return error.recoverable; });
             }
 
             /** @param {Move} move @returns {State} */
             function afterRejoining(move) {
-              if (move.wasWaiting && feature('base/conference').membersOnly) return 'outside';
+              var room = feature('base/conference');
+              if (room.passwordRequired || room.membersOnly && (move.wasWaiting || !room.lobbyWaitingForHost)) return 'outside';
 
-              var hasFailed = errors().some(function (error) { return !error.recoverable && error.name !== 'conference.destroyed'; });
+              var hasFailed = hasError(function (error) { return !error.recoverable && error.name !== 'conference.destroyed'; });
               return hasFailed ? 'ended' : 'rejoining';
             }
 
@@ -2401,8 +2393,8 @@ spec:
               return conference && !conference.xmpp.connection.connected ? 'interrupted' : 'meeting';
             }
 
-            /** @param {(move: Move) => void} resume Called when a move has ended in the meeting. @returns {void} */
-            function advance(resume) {
+            /** @returns {void} */
+            function advance() {
               if (state.name === 'ended') return stayEnded();
               if (state.name === 'outside' || state.name === 'left') return;
 
@@ -2412,16 +2404,18 @@ spec:
               if (next === 'ended') return hasFatalError() && !move ? end() : giveUp();
               if (next === state.name) return;
 
+              if (next === 'outside' && move && !move.wasWaiting) stopCapture();
               enter(next);
               last.move = undefined;
-              if (move) resume(move);
+              if (move) guarded(resume)(move);
             }
 
             /** @returns {void} */
             function explainWait() {
               var isLasting = state.name === 'interrupted' && Date.now() - state.since > NOTICE_DELAY;
               var isMoving = state.name === 'verifying' || state.name === 'rejoining' && !isPrompting();
-              showReconnecting((isLasting || isMoving) && !feature('base/config').iAmRecorder);
+              var text = /^(en|$)/.test(window.document.documentElement.lang) ? { title: 'Reconnecting\u2026' } : { titleKey: 'connection.CONNECTING' };
+              showWhile('roompin-reconnecting', (isLasting || isMoving) && !feature('base/config').iAmRecorder, text);
             }
 
             /** @type {Record<string, string>} */
@@ -2501,19 +2495,14 @@ spec:
               if (last.move && !last.move.wasWaiting) conference._updateStartMutedPolicy = ignore;
             }
 
-            /** @param {any} conference @returns {any[]} */
-            function mediaSessions(conference) {
-              return [conference.jvbJingleSession, conference.p2pJingleSession].filter(Boolean);
-            }
-
             /** @param {any} conference @param {any} track @returns {Promise<any> | undefined} */
             function addTrack(conference, track) {
               if (!conference.room || track.disposed || conference.getLocalTracks().indexOf(track) >= 0) return;
 
-              var earlier = mediaSessions(conference), isSecondVideo = track.videoType && conference.getLocalTracks('video').length;
+              var earlier = conference.getMediaSessions(), isSecondVideo = track.videoType && conference.getLocalTracks('video').length;
               return conference.addTrack(track).then(function () {
-                var missed = mediaSessions(conference).filter(function (session) { return earlier.indexOf(session) < 0; });
-                return page.Promise.all(missed.map(function (session) {
+                var missed = conference.getMediaSessions().filter(function (/** @type {any} */ session) { return earlier.indexOf(session) < 0; });
+                return page.Promise.all(missed.map(function (/** @type {any} */ session) {
                   return isSecondVideo ? session.addTracks([track]) : session.replaceTrack(null, track);
                 }));
               });
@@ -2590,17 +2579,22 @@ spec:
               });
               withheld.devices = undefined;
 
-              dispatch({ type: 'HIDE_NOTIFICATION', uid: 'asked-to-unmute' });
-              if (withheld.hasLostDevice) warn('The meeting was interrupted, and your microphone or camera was turned off');
-              withheld.hasLostDevice = false;
+              hide('asked-to-unmute');
+            }
+
+            /** @returns {void} */
+            function reportLostDevice() {
+              if (withheld.hasLostDevice) showWhile('roompin', true, { title: 'The meeting was interrupted, and your microphone or camera was turned off' });
+              if (!withheld.devices) withheld.hasLostDevice = false;
             }
 
             /** @returns {void} */
             function proceed() {
-              advance(guarded(resume));
+              advance();
               if (isOver()) return;
 
               guarded(releaseDevices)();
+              reportLostDevice();
               watchShare();
             }
 
@@ -2625,16 +2619,20 @@ spec:
               if (last.move) arrive(conference, last.move);
 
               guarded(watchModerator)(conference, function () { objectTo('overlap'); });
-              [rememberRoom, watchRequests, showEncryptionWarning].forEach(function (step) { guarded(step)(conference); });
+              guarded(rememberRoom)(conference);
+              guarded(watchRequests)(conference);
             }
 
             /** @param {Element} message @returns {void} */
             function readMessage(message) {
               if (/[@/]/.test(message.getAttribute('from') || '@') || message.getAttribute('type') === 'error') return;
 
-              var rules = message.querySelector('rules'), interruption = message.querySelector('interrupted');
+              var rules = message.querySelector('rules'), interruption = message.querySelector('interrupted'), ending = message.querySelector('ended');
               if (interruption) noteLock(Number(interruption.getAttribute('seconds')));
               if (rules) readRules(rules);
+
+              var hasEnded = ending && last.move && String(ending.getAttribute('ids')).split(' ').indexOf(String(last.move.rules)) >= 0;
+              if (hasEnded) last.joining.room.eventEmitter.emit(DESTROYED_EVENT, 'The meeting has been terminated');
               setTimeout(guarded(proceed), 0);
             }
 
@@ -2661,9 +2659,8 @@ spec:
             /** @returns {void} */
             function update() {
               var conference = joinedConference(), joining = feature('base/conference').joining, link = feature('base/connection');
-              guarded(hideEncryptionWarning)();
 
-              if (quiet.until && quiet.wasLocked) guarded(hideByTitle)('notify.passwordSetRemotely');
+              if (quiet.until && quiet.wasLocked) guarded(hide)('notify.passwordSetRemotely');
 
               if (link.error && !isOver()) setTimeout(guarded(proceed), 0);
               if (link.connection && link.connection !== last.connection) {
@@ -2679,16 +2676,17 @@ spec:
 
             window.addEventListener('keydown', guarded(watchKey), true);
             window.addEventListener('keyup', guarded(watchKey), true);
-            window.addEventListener('message', guarded(watchEmbedder));
+            window.addEventListener('message', guarded(watchCommand));
 
             setTimeout(function start() {
               if (!page.APP || !page.APP.store) return void setTimeout(start, 100);
 
+              guarded(watchEvents)();
               page.APP.store.subscribe(guarded(update));
               guarded(update)();
 
               var steps = [watchClock, proceed, explainWait, explainLock, warnOfLostActions, watchMedia, watchSession, watchRecordings,
-                replaceStalledSocket, showArrivalsAndDepartures];
+                replaceStalledSocket, showArrivalsAndDepartures, releaseEvents, warnOfLostEncryption];
               steps.forEach(function (step) { setInterval(guarded(step), 250); });
             });
 
@@ -3524,7 +3522,7 @@ spec:
             - key: apps.jit.si/signalling
               operator: In
               values:
-              - 5af331a49203b0f7-14a0f424a8b49b56
+              - 5af331a49203b0f7-f0d5976caffdb9ae
           topologyKey: kubernetes.io/hostname
         weight: 20
     podAntiAffinity:
@@ -3769,7 +3767,7 @@ spec:
             - key: apps.jit.si/signalling
               operator: In
               values:
-              - 5af331a49203b0f7-14a0f424a8b49b56
+              - 5af331a49203b0f7-f0d5976caffdb9ae
           topologyKey: kubernetes.io/hostname
         weight: 20
     podAntiAffinity:
@@ -4426,7 +4424,7 @@ apiVersion: apps/v1
 kind: StatefulSet
 metadata:
   annotations:
-    apps.jit.si/signalling-revision: 5af331a49203b0f7-14a0f424a8b49b56
+    apps.jit.si/signalling-revision: 5af331a49203b0f7-f0d5976caffdb9ae
   labels:
     app.kubernetes.io/component: prosody
     app.kubernetes.io/instance: jitsi-sample-0
@@ -4455,7 +4453,7 @@ spec:
     metadata:
       annotations:
         apps.jit.si/env-checksum: 29b749e20ec657bb
-        apps.jit.si/module-checksum: 22b6794918a3e230
+        apps.jit.si/module-checksum: 2b1aa507c90bdbe8
         cluster-autoscaler.kubernetes.io/safe-to-evict: "false"
         karpenter.sh/do-not-disrupt: "true"
       labels:
@@ -4466,7 +4464,7 @@ spec:
         app.kubernetes.io/part-of: jitsi
         apps.jit.si/jitsi: jitsi-sample
         apps.jit.si/shard: jitsi-sample-0
-        apps.jit.si/signalling: 5af331a49203b0f7-14a0f424a8b49b56
+        apps.jit.si/signalling: 5af331a49203b0f7-f0d5976caffdb9ae
     spec:
       affinity:
         podAffinity:
@@ -4486,7 +4484,7 @@ spec:
                 - key: apps.jit.si/signalling
                   operator: In
                   values:
-                  - 5af331a49203b0f7-14a0f424a8b49b56
+                  - 5af331a49203b0f7-f0d5976caffdb9ae
               topologyKey: kubernetes.io/hostname
             weight: 100
         podAntiAffinity:
@@ -4535,7 +4533,7 @@ spec:
                 - key: apps.jit.si/signalling
                   operator: In
                   values:
-                  - 5af331a49203b0f7-14a0f424a8b49b56
+                  - 5af331a49203b0f7-f0d5976caffdb9ae
               topologyKey: kubernetes.io/hostname
             weight: 10
           - podAffinityTerm:
@@ -4552,7 +4550,7 @@ spec:
                 - key: apps.jit.si/signalling
                   operator: In
                   values:
-                  - 5af331a49203b0f7-14a0f424a8b49b56
+                  - 5af331a49203b0f7-f0d5976caffdb9ae
               topologyKey: topology.kubernetes.io/zone
             weight: 5
       automountServiceAccountToken: false
