@@ -20,7 +20,7 @@ impl Exchange<'_> {
     /// Sends the client's request, or another `outline` of it, and returns the final response head.
     ///
     /// The server may close a pooled connection just as it is reused. The request is then repeated on a new connection,
-    /// if it is idempotent (RFC 9110 §9.2.2).
+    /// if it is idempotent (RFC 9110 §9.2.2). A BOSH server recognises a repeated request by its ID (XEP-0124 §14.3).
     pub(super) async fn request(
         &mut self,
         client: &mut impl Client,
@@ -51,7 +51,8 @@ impl Exchange<'_> {
 
     fn may_repeat(&self) -> bool {
         let method = self.admitted.request.method;
-        matches!(method, b"GET" | b"HEAD" | b"OPTIONS" | b"TRACE" | b"PUT" | b"DELETE") && self.body.is_replayable()
+        let is_idempotent = matches!(method, b"GET" | b"HEAD" | b"OPTIONS" | b"TRACE" | b"PUT" | b"DELETE");
+        (is_idempotent || self.bosh_session.is_some()) && self.body.is_replayable()
     }
 
     /// Writes the request head and the buffered part of the body.

@@ -294,13 +294,14 @@ async fn truncated_response_is_not_completed() {
 }
 
 /// The shard closes a pooled connection on receiving the second request. An idempotent request is retried. A `POST` is
-/// not, because the shard may have processed it.
+/// not, because the shard may have processed it, unless it belongs to a BOSH session.
 #[tokio::test]
 async fn request_on_a_closing_connection_is_retried_only_if_safe() {
     for (method, body, part, second_status, connections) in [
         ("GET", Body::None, "", 200, 3),
         ("DELETE", Body::None, "", 200, 3),
         ("POST", Body::WithLength("hi"), "", 502, 2),
+        ("POST", Body::WithLength("<body rid='2' sid='a'/>"), "", 200, 3),
         ("GET", Body::None, "HTTP/1.1 2", 502, 2),
     ] {
         for path in PATHS {
