@@ -11,7 +11,7 @@ export const SETTLE_DELAY = 10000;
 // What the page had when it was asked to rejoin. `verified` is the new conference, if its rules were confirmed in time.
 /**
  * @typedef {{ jid: string, at: number, rules?: string, wasWaiting: boolean, chat: any, password?: string,
- *   wasRecordingLocally?: boolean, recordings?: string[],
+ *   hand?: number, wasRecordingLocally?: boolean, recordings?: string[],
  *   awaited?: { id: string, isModerator: boolean }[], returnedAt?: number, verified?: any }} Move
  */
 

@@ -58,7 +58,7 @@ export function leave(conference) {
   const room = feature('base/conference'), password = room.locked === 'LOCKED_LOCALLY' && room.password;
 
   const move = { jid: jid, at: origin.at, rules: origin.rules, wasWaiting: origin.wasWaiting, chat: feature('chat'), password: password };
-  last.move = move;
+  last.move = Object.assign(move, { hand: feature('base/participants').local.raisedHandTimestamp });
   quiet.wasLocked = conference.room.locked;
   enter('rejoining');
 
@@ -120,8 +120,8 @@ export function resume(move) {
   if (move.rules && Date.now() - move.at < RESTORE_TIMEOUT) move.verified = conference;
   guarded(resumeRecordings)(conference, move);
 
-  // The application announces a hand only when it changes. The original time keeps its place in the queue.
-  const hand = feature('base/participants').local.raisedHandTimestamp;
+  // The application lowers the hand in a move, and announces only changes. Its time keeps its place in the queue.
+  const hand = feature('base/participants').local.raisedHandTimestamp || move.hand;
   if (hand) [0, hand].forEach(function (it) { dispatch({ type: 'LOCAL_PARTICIPANT_RAISE_HAND', raisedHandTimestamp: it }); });
 
   // Whoever has set the password can still see it, unless it may have changed.

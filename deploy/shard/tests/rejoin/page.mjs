@@ -311,6 +311,7 @@ export class Page {
     if (!this.state["base/conference"].error) this.destroyTracks();
     this.conference.leave();
     this.connection.disconnect();
+    this.state["base/participants"].local.raisedHandTimestamp = 0;
     this.state["base/participants"].remote.forEach((_, id) => this.removeParticipant(id));
     this.state["base/connection"] = {};
     this.set("base/conference", { error: { name: "conference.destroyed" } });
