@@ -1076,7 +1076,7 @@ spec:
 
             /**
              * @typedef {{ jid: string, at: number, rules?: string, wasWaiting: boolean, chat: any, password?: string,
-             *   wasRecordingLocally?: boolean, recordings?: string[],
+             *   hand?: number, wasRecordingLocally?: boolean, recordings?: string[],
              *   awaited?: { id: string, isModerator: boolean }[], returnedAt?: number, verified?: any }} Move
              */
 
@@ -1649,7 +1649,7 @@ spec:
               var room = feature('base/conference'), password = room.locked === 'LOCKED_LOCALLY' && room.password;
 
               var move = { jid: jid, at: origin.at, rules: origin.rules, wasWaiting: origin.wasWaiting, chat: feature('chat'), password: password };
-              last.move = move;
+              last.move = Object.assign(move, { hand: feature('base/participants').local.raisedHandTimestamp });
               quiet.wasLocked = conference.room.locked;
               enter('rejoining');
 
@@ -1706,7 +1706,7 @@ spec:
               if (move.rules && Date.now() - move.at < RESTORE_TIMEOUT) move.verified = conference;
               guarded(resumeRecordings)(conference, move);
 
-              var hand = feature('base/participants').local.raisedHandTimestamp;
+              var hand = feature('base/participants').local.raisedHandTimestamp || move.hand;
               if (hand) [0, hand].forEach(function (it) { dispatch({ type: 'LOCAL_PARTICIPANT_RAISE_HAND', raisedHandTimestamp: it }); });
 
               if (move.password && rules && rules.id === move.rules) {
